@@ -36,7 +36,7 @@ const CLUSTER_SEEDS = '35';
 /** To yield to the other tests they need a session of their own that is nice: Linux shares its processors between sessions first. */
 const yielding = ['sh', '-c', '{ echo 19 > /proc/self/autogroup; } 2> /dev/null; exec nice -n 19 "$@"', 'sh'];
 const simulator = [
-  ...[...yielding, process.execPath, '--single-threaded-gc', 'src/sim/cli/main.ts'],
+  ...[...yielding, process.execPath, '--single-threaded-gc', '--enable-source-maps', 'tools/sim.ts'],
   ...['--no-shrink', '--threads', '1'],
 ];
 

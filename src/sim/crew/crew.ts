@@ -1,4 +1,5 @@
 import { availableParallelism } from 'node:os';
+import { extname } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { Worker } from 'node:worker_threads';
 import type { Plan } from '../plan/index.ts';
@@ -12,6 +13,9 @@ const SEMI_SPACE_MB = 32;
 
 /** Old objects before the collector looks at them for the first time, MB: a run leaves 20, and all of it is garbage once it is over. */
 const OLD_MB = 300;
+
+/** Beside this file among the sources, and beside the bundle that holds it. */
+const PLAYER = new URL(`./player${extname(import.meta.url)}`, import.meta.url);
 
 export interface CrewOptions {
   readonly plan: Plan;
@@ -75,7 +79,7 @@ class Player {
   #hasEnded = false;
 
   constructor(plan: Plan) {
-    this.#worker = new Worker(new URL('./player.ts', import.meta.url), {
+    this.#worker = new Worker(PLAYER, {
       workerData: { plan },
       // V8 counts the room for young objects as three half spaces.
       resourceLimits: { maxYoungGenerationSizeMb: 3 * SEMI_SPACE_MB },
