@@ -1,4 +1,4 @@
-import Type, { type Static, type TSchema } from 'typebox';
+import { type Static, type TSchema, Unsafe } from 'typebox';
 
 /**
  * Integers of Go's 64-bit types. A `number` while it is safe, a `bigint` beyond 2^53, so that what a client sent comes back
@@ -66,53 +66,53 @@ export function fieldsOf(facts: GoFacts): ReadonlyArray<readonly [name: string, 
   return fields;
 }
 
-const integer = (goType: GoType) => Type.Unsafe<Integer>({ type: 'integer', goType });
-const small = (goType: GoType) => Type.Unsafe<number>({ type: 'integer', goType });
+const integer = (goType: GoType) => Unsafe<Integer>({ type: 'integer', goType });
+const small = (goType: GoType) => Unsafe<number>({ type: 'integer', goType });
 
 /**
  * Builders of schemas for what clients send. The schema is the only definition of an object: its TypeScript type, its decoder,
  * its canonical form, what clients see of it and its page in the API reference derive from it. Every field of a Go struct may be
  * absent, so `struct` makes all optional. Fields stand in the order in which Go prints them.
  */
-export const string = () => Type.Unsafe<string>({ type: 'string', goType: 'string' });
-export const bool = () => Type.Unsafe<boolean>({ type: 'boolean', goType: 'bool' });
+export const string = () => Unsafe<string>({ type: 'string', goType: 'string' });
+export const bool = () => Unsafe<boolean>({ type: 'boolean', goType: 'bool' });
 export const int = () => integer('int');
 export const int64 = () => integer('int64');
 export const uint64 = () => integer('uint64');
 export const uint32 = () => small('uint32');
 export const uint16 = () => small('uint16');
-export const float32 = () => Type.Unsafe<number>({ type: 'number', goType: 'float32' });
-export const float64 = () => Type.Unsafe<number>({ type: 'number', goType: 'float64' });
+export const float32 = () => Unsafe<number>({ type: 'number', goType: 'float32' });
+export const float64 = () => Unsafe<number>({ type: 'number', goType: 'float64' });
 /** Nanoseconds, int64. */
 export const duration = () => integer('time.Duration');
 /** Permission bits as a decimal integer. */
 export const fileMode = () => small('fs.FileMode');
 /** Base64 in JSON; kept as that text, padded and in the standard alphabet. */
-export const bytes = () => Type.Unsafe<string>({ type: 'string', goType: '[]uint8', contentEncoding: 'base64' });
+export const bytes = () => Unsafe<string>({ type: 'string', goType: '[]uint8', contentEncoding: 'base64' });
 /** RFC 3339 with up to nine digits of a second. */
-export const time = () => Type.Unsafe<string>({ type: 'string', goType: 'time.Time', format: 'date-time' });
+export const time = () => Unsafe<string>({ type: 'string', goType: 'time.Time', format: 'date-time' });
 /** One of Go's named string types with known values; the decoder takes any string, validation names the bad one. */
 export const word = <const T extends readonly string[]>(goName: string, ...values: T) =>
-  Type.Unsafe<T[number]>({ type: 'string', goType: 'string', goName, examples: values });
-export const list = <T extends TSchema>(items: T) => Type.Unsafe<ReadonlyArray<Static<T>>>({ type: 'array', items });
+  Unsafe<T[number]>({ type: 'string', goType: 'string', goName, examples: values });
+export const list = <T extends TSchema>(items: T) => Unsafe<ReadonlyArray<Static<T>>>({ type: 'array', items });
 /** A command, as Docker's `strslice`: one text alone is a list of one. */
-export const stringOrList = () => Type.Unsafe<readonly string[]>({ type: 'array', items: string(), takesOne: true });
+export const stringOrList = () => Unsafe<readonly string[]>({ type: 'array', items: string(), takesOne: true });
 export const map = <T extends TSchema>(values: T) =>
-  Type.Unsafe<Readonly<Record<string, Static<T>>>>({ type: 'object', additionalProperties: values });
+  Unsafe<Readonly<Record<string, Static<T>>>>({ type: 'object', additionalProperties: values });
 
 type Fields = Readonly<Record<string, TSchema>>;
 type Struct<F extends Fields> = { readonly [K in keyof F]?: Static<F[K]> };
 
 /** A Go struct; `goName` is what Go's messages call it, e.g. `ServiceSpec`, with its package where that is not `swarm`. */
 export const struct = <F extends Fields>(goName: string, fields: F) =>
-  Type.Unsafe<Struct<F>>({
+  Unsafe<Struct<F>>({
     type: 'object',
     goStruct: goName.includes('.') ? goName : `swarm.${goName}`,
     properties: fields,
   });
 
 const marked = <T extends TSchema>(schema: T, facts: Partial<GoFacts>) =>
-  Type.Unsafe<Static<T>>({ ...factsOf(schema), ...facts });
+  Unsafe<Static<T>>({ ...factsOf(schema), ...facts });
 
 /** The field is printed whether set or not. */
 export const always = <T extends TSchema>(schema: T) => marked(schema, { presence: 'always' });
