@@ -1,4 +1,5 @@
-import { spawn } from 'node:child_process';
+import { type ChildProcess, fork } from 'node:child_process';
+import { resolve } from 'node:path';
 
 export interface CommandResult {
   readonly status: number;
@@ -14,32 +15,57 @@ export interface CommandOptions {
   readonly timeoutMs?: number;
 }
 
+/** What `command-runner.ts` is told. */
+export interface Order {
+  readonly id: number;
+  readonly command: string;
+  readonly args: readonly string[];
+  readonly env: NodeJS.ProcessEnv;
+  readonly input: CommandOptions['input'];
+  readonly timeoutMs: number;
+}
+
+export type Answer = { readonly id: number } & ({ readonly result: CommandResult } | { readonly error: Error });
+
 const DEFAULT_TIMEOUT_MS = 60_000;
 
-/** Runs a program to its end and gives what it wrote; does not throw on a status other than 0. */
+const waiting = new Map<number, PromiseWithResolvers<CommandResult>>();
+let runner: ChildProcess | undefined;
+let lastId = 0;
+
+/**
+ * Runs a program to its end and gives what it wrote; does not throw on a status other than 0. Another process starts it: to fork one of
+ * hundreds of megabytes takes longer than most programs do, and tests run thousands.
+ */
 export function run(command: string, args: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
   const { env, input, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
-  return new Promise((resolve, reject) => {
-    const child = spawn(command, args, { env: { ...process.env, ...env }, stdio: ['pipe', 'pipe', 'pipe'] });
-    const stdout: Buffer[] = [];
-    const stderr: Buffer[] = [];
-    child.stdout.on('data', (chunk: Buffer) => stdout.push(chunk));
-    child.stderr.on('data', (chunk: Buffer) => stderr.push(chunk));
-    // A program that ends without reading its input is no failure of ours.
-    child.stdin.on('error', () => undefined);
-    if (typeof input === 'object' && 'open' in input) child.on('exit', () => child.stdin.destroy());
-    else child.stdin.end(input);
-    const timer = setTimeout(() => {
-      child.kill('SIGKILL');
-      const sofar = `${Buffer.concat(stdout)}${Buffer.concat(stderr)}`;
-      reject(new Error(`${command} ${args.join(' ')} did not end within ${timeoutMs} ms; so far: ${sofar}`));
-    }, timeoutMs);
-    child.on('error', reject);
-    child.on('close', (code) => {
-      clearTimeout(timer);
-      resolve({ status: code ?? 128, stdout: `${Buffer.concat(stdout)}`, stderr: `${Buffer.concat(stderr)}` });
-    });
+  const answered = Promise.withResolvers<CommandResult>();
+  const id = ++lastId;
+  waiting.set(id, answered);
+  runner ??= startRunner();
+  runner.channel?.ref();
+  runner.send({ id, command, args, env: { ...process.env, ...env }, input, timeoutMs } satisfies Order);
+  return answered.promise;
+}
+
+function startRunner(): ChildProcess {
+  const child = fork(resolve('test/e2e/harness/command-runner.ts'), {
+    execArgv: ['--max-semi-space-size=1'],
+    serialization: 'advanced',
   });
+  child.unref();
+  child.on('message', (answer: Answer) => {
+    if ('result' in answer) waiting.get(answer.id)?.resolve(answer.result);
+    else waiting.get(answer.id)?.reject(answer.error);
+    waiting.delete(answer.id);
+    if (waiting.size === 0) child.channel?.unref();
+  });
+  child.on('disconnect', () => {
+    runner = undefined;
+    for (const { reject } of waiting.values()) reject(new Error('the process that starts programs has ended'));
+    waiting.clear();
+  });
+  return child;
 }
 
 /** Like `run`, but throws with the program's words when it fails; gives its trimmed standard output. */
