@@ -260,3 +260,31 @@ test('who waits for logs is told of an engine that hangs before their deadline',
   const reading = all(engine.logs(id, { stdout: true, stderr: true, follow: false }, never()));
   await expect(reading).rejects.toMatchObject({ code: 'engine-unreachable', message: expect.stringMatching(itHangs) });
 });
+
+test.each([
+  ['running', 'Up 5 minutes (unhealthy)', { Running: true, ExitCode: 0, Health: { Status: 'unhealthy' } }],
+  ['running', 'Up 1 second (health: starting)', { Running: true, Health: { Status: 'starting' } }],
+  ['exited', 'Exited (137) 2 hours ago', { Running: false, ExitCode: 137 }],
+  ['dead', 'Dead', { Running: false, ExitCode: 255 }],
+])('a container that the engine refuses to show is listed beside the others: %s, %s', async (State, Status, state) => {
+  const damaged = {
+    Id: 'damaged',
+    Names: ['/web.1'],
+    Created: 1,
+    ImageID: 'sha256:a',
+    Labels: { a: 'b' },
+    State,
+    Status,
+  };
+  stub = await StubEngine.start({
+    handle: ({ path }, response) => {
+      if (path.startsWith('/containers/json')) answerJson(response, 200, [damaged, { Id: id }]);
+      else if (path.includes('damaged')) answerJson(response, 500, { message: 'layer does not exist' });
+      else answerJson(response, 200, container);
+    },
+  });
+  const engine = await DockerEngine.connect(stub.connection(), never());
+  const listed = await engine.listContainers('a=b', never());
+  expect(listed).toHaveLength(2);
+  expect(listed.find(({ Id }) => Id === 'damaged')).toMatchObject({ Config: { Labels: { a: 'b' } }, State: state });
+});

@@ -18,6 +18,7 @@ import { containerEvent, watchedActions } from './events.ts';
 import { containerCreateFields, refuseNewerFields } from './field-versions.ts';
 import { withDefaultTag } from './image-name.ts';
 import { jsonLines } from './json-lines.ts';
+import { inspectedByList, type ListedContainer } from './listed-container.ts';
 import { framedRecords, terminalRecords } from './log-stream.ts';
 import { outageOf } from './outage.ts';
 import { pullProgress } from './pull.ts';
@@ -192,11 +193,15 @@ export class DockerEngine implements Engine, ImageArchives {
     const timeoutMs = this.#deadlines.queryMs;
     const listed = await this.#connection.call({ method: 'GET', path: '/containers/json', query, timeoutMs, signal });
     // The shape is the Engine API's.
-    const waiting = (listed as readonly { readonly Id: string }[]).map(({ Id }) => Id).values();
+    const waiting = (listed as readonly ListedContainer[]).values();
     const found: ContainerInspect[] = [];
     const inspectAll = async () => {
-      for (const id of waiting) {
-        const container = await this.inspectContainer(id, signal);
+      for (const one of waiting) {
+        const container = await this.inspectContainer(one.Id, signal).catch((error: unknown) => {
+          // One that is damaged must not hide all others.
+          if (error instanceof Refusal && error.code === 'engine-said-failed') return inspectedByList(one);
+          throw error;
+        });
         // One that was removed since the list is left out.
         if (container !== undefined) found.push(container);
       }
