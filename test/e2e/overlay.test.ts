@@ -4,7 +4,7 @@ import { text } from 'node:stream/consumers';
 import { isDeepStrictEqual } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { NetworkId, ServiceId, TaskId } from '../../src/model/index.ts';
-import { type KnownNetworks, type KnownService, sandboxOf } from '../../src/network/index.ts';
+import { type KnownNetworks, type KnownService, NAME_SERVER, sandboxOf } from '../../src/network/index.ts';
 import { expectAsPlanned } from './harness/as-planned.ts';
 import { succeed, until } from './harness/command.ts';
 import { at, plannedNetwork, plannedNetworks, taskAddresses } from './harness/planned-network.ts';
@@ -181,6 +181,68 @@ test('who is no member sends nothing into a network', async () => {
   expect(await nodes.pings(2, '10.77.1.13', 1)).toBe(false);
   await nodes.make(3);
   expect(await nodes.pings(2, '10.77.1.13')).toBe(true);
+});
+
+/** How many packets that `match` have come to the programs of a machine when `send` is done. */
+async function arriving(host: number, match: string, send: () => Promise<unknown>): Promise<number> {
+  const chain = `chain count { type filter hook input priority 10; ${match} counter; }`;
+  expect((await nodes.onMachine(host, 'nft', `table inet count { ${chain}; }`)).stderr).toBe('');
+  await send();
+  const { stdout } = await nodes.onMachine(host, 'nft', 'list table inet count');
+  await nodes.onMachine(host, 'nft', 'delete table inet count');
+  return Number(/counter packets (\d+)/.exec(stdout)?.[1]);
+}
+
+const datagram = (namespace: string, to: string) => () =>
+  nodes.in(namespace, ['sh', '-c', `echo x | socat -u - 'UDP-SENDTO:${to}'`]);
+
+async function expectNoWayToDataPath(namespace: string): Promise<void> {
+  const at = (port: number) =>
+    arriving(2, `udp dport ${port} udp length 10`, datagram(namespace, `${nodeAddress(2)}:${port}`));
+  expect([await at(4788), await at(4789)]).toEqual([1, 0]);
+}
+
+test('a task does not pass for its node, whose packets others would put into any network', async () => {
+  await expectNoWayToDataPath(nodes.namespace(1));
+});
+
+describe('a task that is in no network', () => {
+  const namespace = `${nodes.owner(1)}-alone`;
+  const address = '169.254.0.7';
+  const known = { ...knownOf(1, nodes), alone: [{ id: 'alone' as TaskId, namespace, address }] };
+  beforeAll(async () => {
+    await succeed('ip', ['netns', 'add', namespace]);
+    // As Ubuntu has it.
+    await nodes.onMachine(1, 'sysctl', 'net.ipv4.conf.all.rp_filter=2');
+    await nodes.mend(1, known);
+  });
+
+  test('does not pass for its node', () => expectNoWayToDataPath(namespace));
+
+  test('sends nothing under the address of another', async () => {
+    await succeed('ip', ['-n', namespace, 'address', 'add', nodeAddress(2), 'dev', 'eth0']);
+    const from = (source: string) =>
+      arriving(1, 'udp dport 9', datagram(namespace, `${nodeAddress(1)}:9,bind=${source}`));
+    expect([await from(address), await from(nodeAddress(2))]).toEqual([1, 0]);
+    await succeed('ip', ['-n', namespace, 'address', 'delete', `${nodeAddress(2)}/32`, 'dev', 'eth0']);
+  });
+
+  test('says nothing to its machine over IPv6, where it could pass for a router', async () => {
+    await succeed('ip', ['-n', namespace, 'address', 'add', 'fe80::7/64', 'dev', 'eth0', 'nodad']);
+    const toAll = async () => {
+      const { stdout } = await nodes.in(namespace, 'busybox ping6 -c1 -W1 -I eth0 ff02::1'.split(' '));
+      expect(stdout).toContain('1 packets transmitted');
+    };
+    expect(await arriving(1, 'icmpv6 type echo-request', toAll)).toBe(0);
+  });
+
+  test('has its questions for names counted, which is no change of the rules', async () => {
+    expect(await arriving(1, 'udp dport 10053', datagram(namespace, `${NAME_SERVER}:53`))).toBe(1);
+    const { stdout } = await nodes.onMachine(1, 'nft', 'list set inet ruche_networks askers');
+    expect(stdout).toContain(`${address} limit rate over 5000/second`);
+    const [machine] = await nodes.compare(1, known);
+    expect(machine?.held).toEqual(machine?.planned);
+  });
 });
 
 test('without networks nothing of ours is left', async () => {

@@ -38,7 +38,7 @@ export class NetworkKernel {
   /** Unknown at first, and while it changes. */
   #made: NodePlan | undefined;
   #doubted: ReadonlySet<string> | 'all' = new Set();
-  #linksUp: Promise<unknown> = Promise.resolve();
+  #linksUp: Promise<void> = Promise.resolve();
   #leftOut: ReadonlySet<string> = new Set();
   /** By family and namespace: the rules that were given last, and how nft lists them; unknown until the first look after that. */
   readonly #rules = new Map<string, { readonly rules: RuleSet; listing?: string }>();
@@ -229,7 +229,9 @@ export class NetworkKernel {
       if (failures.length > 0 && !isForced) break;
       // One whose namespace has gone meanwhile is waited for no more.
       if (waits.length > 0)
-        this.#linksUp = Promise.allSettled([this.#linksUp, ...waits.map((one) => this.#untilUp(one))]);
+        this.#linksUp = Promise.allSettled([this.#linksUp, ...waits.map((one) => this.#untilUp(one))]).then(
+          () => undefined,
+        );
     }
     return { done, failures };
   }

@@ -94,9 +94,17 @@ export function itemsOf({ text, planned, isOurs, rulesOf }: Reading): readonly I
   });
   const rules = FAMILIES.flatMap((family, at): readonly Item[] => {
     const listing = tables[at] ?? '';
-    return listing === '' ? [] : [{ kind: 'rules', family, rules: rulesOf(family, listing) }];
+    return listing === '' ? [] : [{ kind: 'rules', family, rules: rulesOf(family, withoutMeters(listing)) }];
   });
   return [...switches, ...items.filter((item) => isOurs(deviceOf(item) ?? '')), ...rules];
+}
+
+/** Sets whose elements expire are filled by packets: what they hold is no change of the rules. */
+function withoutMeters(listing: string): string {
+  if (!listing.includes('"timeout"')) return listing;
+  return JSON.stringify(JSON.parse(listing), (key, value) =>
+    key === 'set' && value.timeout !== undefined ? { ...value, elem: undefined, count: undefined } : value,
+  );
 }
 
 function settingsOf(planned: readonly Item[]): readonly Setting[] {

@@ -41,8 +41,6 @@ export function aloneItems({ id, namespace, address }: AloneTask): {
       aloneOn(device, NAME_SERVER),
       { kind: 'route', family: 4, to: address, device },
       localToo(device),
-      // What the task sends under an address that is not its own is dropped: its way back would be another.
-      { kind: 'setting', name: `ipv4/conf/${device}/rp_filter`, value: '1' },
     ],
     task: [
       { ...link, name: 'eth0', mac: macOf([address]) },

@@ -168,8 +168,10 @@ function looseEnds(
   isThere: (namespace: string) => boolean,
 ): ReadonlyMap<string, ReadonlySet<string>> {
   const loose = new Map<string, Set<string>>();
-  const has = (namespace: string, name: string) =>
-    (state.get(namespace) ?? []).some((item) => item.kind === 'link' && item.name === name);
+  const links = new Set<string>();
+  for (const [namespace, items] of state)
+    for (const item of items) if (item.kind === 'link') links.add(`${namespace} ${item.name}`);
+  const has = (namespace: string, name: string) => links.has(`${namespace} ${name}`);
   for (const [namespace, items] of plan)
     for (const item of items) {
       if (item.kind !== 'link' || item.type !== 'veth' || item.peer === undefined) continue;

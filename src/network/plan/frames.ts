@@ -54,7 +54,7 @@ function chainOf(task: string): string {
 }
 
 /** A tenth of what a processor answers, and half of what may wait at once: a task that floods the node's name server leaves the others their part. */
-const QUESTIONS = 'limit rate over 5000/second burst 250 packets';
+export const QUESTIONS = 'limit rate over 5000/second burst 250 packets';
 
 function ownAlone({ addresses }: LocalTask): readonly string[] {
   const mac = macOf(addresses);

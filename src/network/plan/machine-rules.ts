@@ -1,6 +1,7 @@
-import { ALONE_SUBNET } from './alone.ts';
+import { ALONE_ADDRESSES, ALONE_SUBNET } from './alone.ts';
+import { QUESTIONS } from './frames.ts';
 import type { HostPort, KnownNetwork, KnownNetworks } from './known.ts';
-import { isIpv4, LINK_PREFIX, uplinkOf } from './names.ts';
+import { ALONE_PREFIX, isIpv4, LINK_PREFIX, uplinkOf } from './names.ts';
 import type { NftSet, RuleSet } from './rules.ts';
 import { isEncrypted } from './tunnels.ts';
 import { endsOf, NAME_SERVER } from './uplink.ts';
@@ -49,6 +50,7 @@ export function machineRules({
           closedLinks.map((name) => `"${name}"`),
         ),
       ],
+      ['askers', set(`ipv4_addr; flags dynamic, timeout; timeout 10s; size ${ALONE_ADDRESSES}`, [])],
       ['published', set('inet_proto . inet_service', published)],
       ['host_ports', map('inet_proto . inet_service : verdict', toHostPorts)],
     ]),
@@ -77,6 +79,9 @@ export function machineRules({
           // The machine passes packets on for its networks, not between its neighbours.
           'iifname @closed_links oifname @closed_links drop',
           'ct status dnat accept',
+          // Containers leave under the machine's address: other nodes would take their datagrams for packets of any network.
+          `iifname "${LINK_PREFIX}*" ${port} drop`,
+          `iifname "docker0" oifname != "docker0" ${port} ip daddr @members4 drop`,
           `oifname "${LINK_PREFIX}*" ct state new drop`,
         ],
       ],
@@ -93,11 +98,13 @@ export function machineRules({
       [
         'from_networks',
         [
+          `iifname "${ALONE_PREFIX}*" jump from_alone`,
           `ip daddr ${NAME_SERVER} goto questions`,
           // These links lead to the machine's loopback for the sake of those who come from there: no task does.
           'ip daddr 127.0.0.0/8 drop',
         ],
       ],
+      ['from_alone', fromAlone],
       ['names_out', ['type filter hook output priority raw;', `ip saddr ${NAME_SERVER} goto answers`]],
       // Without noting connections: half a minute of questions would fill the machine's table of them.
       [
@@ -110,6 +117,15 @@ export function machineRules({
     ]),
   };
 }
+
+/** Tasks that are in no network pass no sandbox: what its bridge sees to, the machine does. */
+const fromAlone = [
+  // They have no address there, and could pass for the machine's router.
+  'meta nfproto ipv6 drop',
+  // Not by `rp_filter`: a machine that is lax on all links is so on each.
+  'fib saddr . iif oif missing drop',
+  `ip daddr ${NAME_SERVER} update @askers { ip saddr ${QUESTIONS} } drop`,
+];
 
 /** Whoever connects to an address of this machine, from outside or from here, is passed on to whom the port leads. */
 function publishedChains(

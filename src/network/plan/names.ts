@@ -7,6 +7,9 @@ export const MACHINE = '';
 /** Begins the names of all links that a daemon makes in the machine's own namespace; those of labs begin differently. */
 export const LINK_PREFIX = 'ruche.';
 
+/** Begins those among them that lead to a task and not to a sandbox; no id begins so. */
+export const ALONE_PREFIX = `${LINK_PREFIX}_`;
+
 /** Begins the names of the links of tasks in a sandbox. */
 export const PORT_PREFIX = 't';
 
@@ -18,6 +21,11 @@ export function sandboxOf(owner: string, network: NetworkId): string {
   return `${owner}-net-${network}`;
 }
 
+/** Whether it is that of a network or a task of this daemon; the name of another one may begin with this one's. */
+export function isOwnNamespace(owner: string, namespace: string): boolean {
+  return namespace.replace(/(-net)?-[^-]+$/, '') === owner;
+}
+
 /** The machine's end of the link to a network's sandbox. */
 export function uplinkOf(network: NetworkId): string {
   return `${LINK_PREFIX}${network}`.slice(0, LINK_NAME_LENGTH);
@@ -25,7 +33,7 @@ export function uplinkOf(network: NetworkId): string {
 
 /** The machine's end of the link to a task that is in no network. */
 export function linkOf(task: TaskId): string {
-  return `${LINK_PREFIX}${task}`.slice(0, LINK_NAME_LENGTH);
+  return `${ALONE_PREFIX}${task}`.slice(0, LINK_NAME_LENGTH);
 }
 
 /** The sandbox's end of a task's link. */

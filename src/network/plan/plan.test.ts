@@ -14,6 +14,7 @@ test('a node with a task has a sandbox for its network, and a table of who is wh
       "machine": [
         "setting ipv4/ip_forward = 1",
         "table inet ruche_networks {
+      set askers { type ipv4_addr; flags dynamic, timeout; timeout 10s; size 32766; }
       set closed_links { type ifname; }
       set encrypted { type ipv4_addr; flags interval; }
       map host_ports { type inet_proto . inet_service : verdict; }
@@ -31,7 +32,13 @@ test('a node with a task has a sandbox for its network, and a table of who is wh
         udp dport 4789 ip6 saddr @members6 accept
         udp dport 4789 drop
       }
+      chain from_alone {
+        meta nfproto ipv6 drop
+        fib saddr . iif oif missing drop
+        ip daddr 169.254.255.53 update @askers { ip saddr limit rate over 5000/second burst 250 packets } drop
+      }
       chain from_networks {
+        iifname "ruche._*" jump from_alone
         ip daddr 169.254.255.53 goto questions
         ip daddr 127.0.0.0/8 drop
       }
@@ -63,6 +70,8 @@ test('a node with a task has a sandbox for its network, and a table of who is wh
         ct state established accept
         iifname @closed_links oifname @closed_links drop
         ct status dnat accept
+        iifname "ruche.*" udp dport 4789 drop
+        iifname "docker0" oifname != "docker0" udp dport 4789 ip daddr @members4 drop
         oifname "ruche.*" ct state new drop
       }
       chain way_out {
@@ -161,6 +170,7 @@ test('a port of the machine alone leads to a task, which needs no network for it
       "machine": [
         "setting ipv4/ip_forward = 1",
         "table inet ruche_networks {
+      set askers { type ipv4_addr; flags dynamic, timeout; timeout 10s; size 32766; }
       set closed_links { type ifname; }
       set encrypted { type ipv4_addr; flags interval; }
       map host_ports { type inet_proto . inet_service : verdict; elements = { tcp . 8080 : goto host_tcp_8080 }; }
@@ -172,7 +182,13 @@ test('a port of the machine alone leads to a task, which needs no network for it
         udp sport 10053 udp sport set 53 notrack
         tcp sport 10053 tcp sport set 53 notrack
       }
+      chain from_alone {
+        meta nfproto ipv6 drop
+        fib saddr . iif oif missing drop
+        ip daddr 169.254.255.53 update @askers { ip saddr limit rate over 5000/second burst 250 packets } drop
+      }
       chain from_networks {
+        iifname "ruche._*" jump from_alone
         ip daddr 169.254.255.53 goto questions
         ip daddr 127.0.0.0/8 drop
       }
@@ -207,6 +223,8 @@ test('a port of the machine alone leads to a task, which needs no network for it
         ct state established accept
         iifname @closed_links oifname @closed_links drop
         ct status dnat accept
+        iifname "ruche.*" udp dport 4789 drop
+        iifname "docker0" oifname != "docker0" udp dport 4789 ip daddr @members4 drop
         oifname "ruche.*" ct state new drop
       }
       chain way_out {
@@ -215,13 +233,12 @@ test('a port of the machine alone leads to a task, which needs no network for it
         ip saddr @subnets masquerade
       }
     }",
-        "link ruche.web1 veth mtu 1500 mac 02:42:a9:fe:ff:01",
-        "address 169.254.255.1/32 dev ruche.web1",
-        "neighbour 169.254.0.1 dev ruche.web1 at 02:42:a9:fe:00:01",
-        "address 169.254.255.53/32 dev ruche.web1",
-        "route 4 169.254.0.1 dev ruche.web1",
-        "setting ipv4/conf/ruche.web1/route_localnet = 1",
-        "setting ipv4/conf/ruche.web1/rp_filter = 1",
+        "link ruche._web1 veth mtu 1500 mac 02:42:a9:fe:ff:01",
+        "address 169.254.255.1/32 dev ruche._web1",
+        "neighbour 169.254.0.1 dev ruche._web1 at 02:42:a9:fe:00:01",
+        "address 169.254.255.53/32 dev ruche._web1",
+        "route 4 169.254.0.1 dev ruche._web1",
+        "setting ipv4/conf/ruche._web1/route_localnet = 1",
       ],
       "r-web1": [
         "link eth0 veth mtu 1500 mac 02:42:a9:fe:00:01",
