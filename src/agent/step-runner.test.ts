@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { Refusal } from '../base/index.ts';
+import { Refusal, Unavailable } from '../base/index.ts';
 import type { TaskId } from '../model/index.ts';
 import { AgentWorld, complete, task, template, worldWith } from './agent-world.ts';
 import type { TaskNetwork, TaskPlace } from './ports.ts';
@@ -189,5 +189,36 @@ test('a container is told which ports of its node lead to it, also those that th
   expect(asked).toEqual([port]);
   const [container] = world.engine.containers();
   expect(container?.create.HostConfig?.PortBindings).toEqual({ '80/tcp': [{ HostPort: '40000' }] });
+  await world.agent.stop();
+});
+
+test('a task whose link fails says why, and its container is started once there is one', async () => {
+  let isBroken = true;
+  const link = async () => {
+    if (isBroken) throw new Unavailable('network-program-failed', { command: 'nft', why: 'not found' });
+  };
+  const network: TaskNetwork = {
+    prepare: async () => ({ path: '/run/netns/a', ports: [], linked: link() }),
+    release: async () => undefined,
+  };
+  const world = await worldWith(['a'], { agent: { network } });
+  await world.pass(5_000);
+  expect(world.manager.statusOf('a')).toMatchObject({ State: 'starting', Err: expect.stringContaining('not found') });
+  expect(world.count('start')).toBe(0);
+  isBroken = false;
+  await world.pass(10_000);
+  expect([world.manager.stateOf('a'), world.count('start')]).toEqual(['running', 1]);
+  await world.agent.stop();
+});
+
+test('a container that only lists show is stopped all the same', async () => {
+  const world = await worldWith(['a']);
+  for (let time = 0; time < 1_000; time++)
+    world.engine.failNext('inspect', new Refusal('engine-said-failed', { text: 'layer not known' }));
+  await world.pass(35_000);
+  expect(world.manager.stateOf('a')).toBe('running');
+  world.manager.assign(complete(2, [task('a', 'shutdown')]));
+  await world.pass(45_000);
+  expect([world.manager.stateOf('a'), world.count('stop')]).toEqual(['shutdown', 1]);
   await world.agent.stop();
 });

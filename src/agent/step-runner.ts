@@ -217,7 +217,7 @@ export class StepRunner {
     // Of networks in which the cluster gave no address it knows no names, and there is no way to it.
     const addresses = (task.NetworksAttachments ?? []).flatMap(({ Addresses }) => Addresses);
     // Who is in no network reaches name servers of his own by himself.
-    const isAlone = place?.path !== undefined && networksOf(task).length === 0 && HostConfig.Dns === undefined;
+    const isAlone = place?.linked !== undefined && HostConfig.Dns === undefined;
     if (nameServer === undefined || !(addresses.length > 0 || isAlone)) return create;
     // An engine that connects containers answers them itself.
     const asking = endpoints === undefined ? 'directly' : 'through the engine';
@@ -229,8 +229,11 @@ export class StepRunner {
     const { id } = knownContainer(task, container);
     const limit = { what: `starting container ${id}`, timeoutMs: START_TIMEOUT_MS, signal };
     return queue.run('start', signal, async () => {
-      // A container of an earlier boot or process names a namespace that may be gone.
-      if (!this.#prepared.has(task.ID)) await this.#prepareNetwork({ task, template }, signal);
+      // A container of an earlier boot or process names a namespace that may be gone. A link that failed once is not worth a start beside it.
+      if (!this.#prepared.has(task.ID)) {
+        const place = await this.#prepareNetwork({ task, template }, signal);
+        await withDeadline(clock, limit, async () => place?.linked);
+      }
       await withDeadline(clock, limit, (inner) => engine.startContainer(id, inner, this.#prepared.get(task.ID)));
       return this.#factsOf(id, signal);
     });

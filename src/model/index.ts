@@ -90,6 +90,7 @@ export {
   isEncrypted,
   isPredefinedNetwork,
   LAST_VXLAN_ID,
+  LOCAL_BRIDGE_ID,
   predefinedNetworks,
   restsUntil,
   usesIngress,

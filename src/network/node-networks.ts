@@ -1,4 +1,4 @@
-import { type Cancel, type Clock, messageOf, Unavailable } from '../base/index.ts';
+import { type Cancel, messageOf, Unavailable } from '../base/index.ts';
 import {
   type NetworkFact,
   type NetworkId,
@@ -8,27 +8,22 @@ import {
   type TaskId,
   type TaskInNetwork,
 } from '../model/index.ts';
-import type { Firewall } from './firewall/firewall.ts';
 import { HeldNews } from './held-news.ts';
 import { JoiningTasks } from './joining-tasks.ts';
-import type { NodeKeeper, Wanted } from './keeper/node-keeper.ts';
-import type { NetworkKernel } from './kernel/kernel.ts';
-import type { MachineHold } from './kernel/machine-hold.ts';
-import type { KernelWatch } from './kernel/watch.ts';
-import type { NetworkNamespaces } from './namespace/namespace.ts';
+import type { Wanted } from './keeper/node-keeper.ts';
 import { NextLook } from './next-look.ts';
+import type { NodeNetworksOptions } from './node-networks-options.ts';
 import { endedConnections } from './plan/ended-connections.ts';
 import { type HandedLink, handedLink, rulesFor } from './plan/handed-link.ts';
 import { type ContainerPlace, knownNetworks, namespaceOf, ownKeysIn, ownTasks } from './plan/knowledge.ts';
-import { hasNetworks, type KnownNetworks, type OwnTasks, type OwnTunnel } from './plan/known.ts';
+import { hasNetworks, type KnownNetworks, type OwnTunnel } from './plan/known.ts';
 import { bare, sandboxOf } from './plan/names.ts';
 import { planNode, sharedPart } from './plan/plan.ts';
 import { isEncrypted } from './plan/tunnels.ts';
 import { ClusterPorts } from './ports/cluster-ports.ts';
 import { PortClaims } from './ports/port-claims.ts';
-import { ownNetworks, type TaskPlace } from './task-place.ts';
+import { onBridge, ownNetworks, type TaskPlace } from './task-place.ts';
 import { TasksOfNode } from './tasks-of-node.ts';
-import type { TunnelKeys } from './tunnels/tunnel-keys.ts';
 
 /** Between two looks at the kernel, ms: what changes in between is made together. */
 const PAUSE_MS = 50;
@@ -40,33 +35,6 @@ const KEPT_PORT_MS = 5_000;
 
 /** Making or removing a namespace takes milliseconds; what takes longer hangs. */
 const NAMESPACE_TIMEOUT_MS = 10_000;
-
-export interface NodeNetworksOptions {
-  /** Begins the names of what is made; see `KnownNetworks`. */
-  readonly owner: string;
-  readonly publishAddresses: readonly string[];
-  readonly namespaces: Pick<NetworkNamespaces, 'make' | 'remove'>;
-  readonly kernel: Pick<
-    NetworkKernel,
-    'make' | 'apply' | 'runAll' | 'linksUp' | 'noteNew' | 'doubt' | 'hasSandboxes' | 'leftOut'
-  >;
-  /** Keeps other daemons out of the machine's own namespace, and leaves that as it was. */
-  readonly hold: Pick<MachineHold, 'take' | 'isOurs' | 'release' | 'giveBack' | 'closedLinks'>;
-  /** What the machine reaches by itself now, in CIDR form. */
-  readonly reached: () => readonly string[];
-  /** Hears of what others change. */
-  readonly watch: Pick<KernelWatch, 'expect' | 'attend' | 'close' | 'namespaces'>;
-  /** Does what tasks need also while no daemon runs. */
-  readonly keeper: Pick<NodeKeeper, 'isThere' | 'keep' | 'keepPorts' | 'end' | 'close'>;
-  /** Of the machine, which others have a say in. */
-  readonly firewall: Pick<Firewall, 'open' | 'close' | 'remove'>;
-  /** What an earlier process gave to tasks that are still there. */
-  readonly left: () => Promise<OwnTasks>;
-  /** Absent where the machine can't encrypt: the cluster then puts no task here that needs it. */
-  readonly tunnelKeys?: Pick<TunnelKeys, 'turn' | 'tell'> | undefined;
-  readonly clock: Clock;
-  readonly log: { warn(facts: Readonly<Record<string, unknown>>, event: string): void };
-}
 
 /** Keeps the networks of this node's tasks in the kernel as the managers say. */
 export class NodeNetworks {
@@ -165,7 +133,7 @@ export class NodeNetworks {
       const linked = this.joined(taskId, networks, signal);
       // Whoever waits for it hears of it.
       linked.catch(() => undefined);
-      return { path, ports, addresses: [address], networks: [], linked };
+      return { path, ports, ...onBridge(address), linked };
     }
     await this.joined(taskId, networks, signal);
     return { path, ports, ...ownNetworks(this.#facts, taskId, networks) };
@@ -315,6 +283,11 @@ export class NodeNetworks {
     const known = await this.#withPorts(this.#knowledge(tunnels));
     this.#hasAny ||= hasNetworks(known) || keeper.isThere || (await kernel.hasSandboxes());
     if (!this.#hasAny) return known;
+    if (!hasNetworks(known) && !(await hold.isOurs())) {
+      // Another daemon came while this one was away and had nothing there.
+      await keeper.end();
+      return known;
+    }
     await hold.take();
     // First, so that as long as there may be one there are sandboxes by which the next daemon knows.
     if (!hasNetworks(known)) await Promise.all([keeper.end(), firewall.remove()]);

@@ -1,4 +1,11 @@
-import { type NetworkFact, type NetworkId, networkFactKey, type PortConfig, type TaskId } from '../model/index.ts';
+import {
+  LOCAL_BRIDGE_ID,
+  type NetworkFact,
+  type NetworkId,
+  networkFactKey,
+  type PortConfig,
+  type TaskId,
+} from '../model/index.ts';
 import { bare } from './plan/names.ts';
 
 /** A network of a task, as people see it. */
@@ -46,4 +53,9 @@ export function ownNetworks(
   }
   const addresses = (named.length > 0 ? named : networks).flatMap((own) => own.addresses.map(bare));
   return { networks, addresses };
+}
+
+/** What people are to see of a task that names no network: as on a Docker Engine it is on its machine's `bridge`. */
+export function onBridge(address: string): OwnNetworks {
+  return { addresses: [address], networks: [{ id: LOCAL_BRIDGE_ID, network: 'bridge', addresses: [`${address}/32`] }] };
 }

@@ -48,3 +48,13 @@ test('an address goes to the next task only after all others, also those that an
   expect(tasks.alone.get(db)).toBe('169.254.0.4');
   await expect(tasks.givePorts(db, [port(8080)])).rejects.toThrow('is taken');
 });
+
+test('after a reboot a task has the address that its container was made with, whoever asks first', () => {
+  const newProcess = () => new TasksOfNode(new PortClaims(async () => []));
+  const address = newProcess().giveAddress(web);
+  const tasks = newProcess();
+  tasks.restore({ alone: new Map(), hostPorts: new Map(), promised: new Map([[web, address]]) });
+  expect(tasks.alone.size).toBe(0);
+  expect(tasks.giveAddress(db)).not.toBe(address);
+  expect(tasks.giveAddress(web)).toBe(address);
+});

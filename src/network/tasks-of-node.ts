@@ -7,6 +7,12 @@ import { freePort } from './ports/port-holder.ts';
 
 const MOST_TRIES = 10;
 
+/** What an earlier process gave to tasks. */
+export interface LeftTasks extends OwnTasks {
+  /** Addresses that containers were made with, and that their hostnames lead to; also of those that have no link now, as after a reboot. */
+  readonly promised?: ReadonlyMap<TaskId, string>;
+}
+
 /**
  * What a node gives to its tasks by itself: ports of the machine, and an address to who is in no network. It lasts until the task is released; the kernel and the engine remember it for the next process.
  */
@@ -16,6 +22,8 @@ export class TasksOfNode implements OwnTasks {
   readonly #claims: Pick<PortClaims, 'claim' | 'restore' | 'release'>;
   readonly #choose: (protocol: string) => Promise<number>;
   readonly #taken = new Set<string>();
+  /** Kept for tasks that may start again; they count as taken. */
+  readonly #promised = new Map<TaskId, string>();
   /** From the first task that is in no network until `endReadiness`. */
   isReady = false;
   #lastAddress = 0;
@@ -27,8 +35,13 @@ export class TasksOfNode implements OwnTasks {
   }
 
   /** What an earlier process gave to tasks that are still there. A port that a program took in between leads to its task all the same. */
-  restore({ alone, hostPorts }: OwnTasks): void {
+  restore({ alone, hostPorts, promised }: LeftTasks): void {
     for (const [id, address] of alone) this.#keep(id, address);
+    for (const [id, address] of promised ?? []) {
+      if (this.#taken.has(address) || alone.has(id)) continue;
+      this.#promised.set(id, address);
+      this.#taken.add(address);
+    }
     for (const [id, ports] of hostPorts) {
       this.hostPorts.set(id, ports);
       for (const port of ports) this.#claims.restore(id, nameOf(port));
@@ -37,12 +50,7 @@ export class TasksOfNode implements OwnTasks {
 
   /** Its address, the same each time. One that was given back is the last to be given again: there may be answers on their way to its old owner. */
   giveAddress(id: TaskId): string {
-    const had = this.alone.get(id);
-    if (had !== undefined) return had;
-    if (this.#taken.size >= ALONE_ADDRESSES) throw new Unavailable('node-addresses-taken');
-    do this.#lastAddress = (this.#lastAddress + 1) % ALONE_ADDRESSES;
-    while (this.#taken.has(aloneAddress(this.#lastAddress)));
-    const address = aloneAddress(this.#lastAddress);
+    const address = this.alone.get(id) ?? this.#promised.get(id) ?? this.#freeAddress();
     this.#keep(id, address);
     return address;
   }
@@ -65,7 +73,8 @@ export class TasksOfNode implements OwnTasks {
   /** Whether there was something to take back. */
   release(id: TaskId): boolean {
     this.#claims.release((this.hostPorts.get(id) ?? []).map(nameOf));
-    this.#taken.delete(this.alone.get(id) ?? '');
+    this.#taken.delete(this.alone.get(id) ?? this.#promised.get(id) ?? '');
+    this.#promised.delete(id);
     const [hadPorts, hadAddress] = [this.hostPorts.delete(id), this.alone.delete(id)];
     return hadPorts || hadAddress;
   }
@@ -73,6 +82,13 @@ export class TasksOfNode implements OwnTasks {
   /** No more tasks are to come. */
   endReadiness(): void {
     this.isReady = false;
+  }
+
+  #freeAddress(): string {
+    if (this.#taken.size >= ALONE_ADDRESSES) throw new Unavailable('node-addresses-taken');
+    do this.#lastAddress = (this.#lastAddress + 1) % ALONE_ADDRESSES;
+    while (this.#taken.has(aloneAddress(this.#lastAddress)));
+    return aloneAddress(this.#lastAddress);
   }
 
   #keep(id: TaskId, address: string): void {

@@ -8,8 +8,8 @@ export const networkDifferences: readonly Difference[] = [
   {
     group: 'init',
     calls: ['networks list after init'],
-    ours: [/^: 4 items expected, got [13]$/],
-    reason: 'without an engine there is ingress alone; the embedded engine has host and none but no bridge',
+    ours: [/^: 4 items expected, got 1$/],
+    reason: 'without an engine there is ingress alone',
     mayAgree: true,
   },
   {

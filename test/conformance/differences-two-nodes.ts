@@ -6,13 +6,6 @@ const group = 'two-nodes';
 export const twoNodesDifferences: readonly Difference[] = [
   {
     group,
-    calls: ['worker: networks'],
-    ours: [/^: 3 items expected, got \d$/, /^\[/],
-    reason: 'the embedded engine has no bridge yet',
-    mayAgree: true,
-  },
-  {
-    group,
     calls: ['worker: ping'],
     ours: [
       versionHeader,

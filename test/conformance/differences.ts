@@ -8,8 +8,8 @@ export const differences: readonly Difference[] = [
   {
     group: 'noswarm',
     calls: ['no swarm: networks list names'],
-    ours: [/^: 3 items expected, got [02]$/],
-    reason: 'without an engine there is none; the embedded one has host and none but no bridge',
+    ours: [/^: 3 items expected, got 0$/],
+    reason: 'without an engine there is none',
     mayAgree: true,
   },
   {

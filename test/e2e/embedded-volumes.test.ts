@@ -341,15 +341,13 @@ test('disk usage and prune: what is there, how large, and what can go', async ()
 
 test('docker network ls shows what containers can be connected to', async () => {
   const listed = await daemon.dockerOk(['network', 'ls', '--format', '{{.Name}} {{.Driver}} {{.Scope}}']);
-  expect(listed.split('\n')).toEqual(['host host local', 'none null local']);
+  expect(listed.split('\n')).toEqual(['bridge bridge local', 'host host local', 'none null local']);
   const id = await daemon.dockerOk(['run', '-d', '--name', 'alone', 'busybox', 'sleep', '1000']);
   const [none] = JSON.parse(await daemon.dockerOk(['network', 'inspect', 'none']));
   expect(none).toMatchObject({ Name: 'none', Containers: { [id]: { Name: 'alone' } } });
   expect(await daemon.get(`/networks/${none.Id.slice(0, 12)}`)).toMatchObject({ body: { Name: 'none' } });
   expect(await daemon.get('/networks/nosuch')).toMatchObject({ status: 404 });
-  const absent = { status: 404, body: { message: 'network bridge not found' } };
-  expect(await daemon.get('/networks/bridge')).toMatchObject(absent);
-  // A service may name it all the same: nodes with a Docker Engine have it.
+  expect(await daemon.get('/networks/bridge')).toMatchObject({ body: { Scope: 'local' } });
   expect(await daemon.get('/networks/bridge?scope=swarm')).toMatchObject({ body: { Id: 'bridge', Scope: 'swarm' } });
   await daemon.dockerOk(['rm', '-f', id]);
 });

@@ -87,6 +87,31 @@ test('a task that names no network reaches the outside with its first instructio
   await remove('first', 'bridged');
 });
 
+test('such a task is shown on `bridge`, with the address that its hostname leads to', async () => {
+  await daemon.dockerOk([
+    'service',
+    'create',
+    '-q',
+    '-d',
+    '--name',
+    'shown',
+    '--stop-signal',
+    'KILL',
+    'who:1',
+    'sleep',
+    '600',
+  ]);
+  const id = await until('it runs', async () => (await daemon.dockerOk(['ps', '-q', '-f', 'name=shown'])) || undefined);
+  const address = await daemon.dockerOk(['exec', id, 'hostname', '-i']);
+  const own = '{{.HostConfig.NetworkMode}} {{.NetworkSettings.Networks.bridge.IPAddress}}';
+  expect(await daemon.dockerOk(['inspect', '-f', own, id])).toBe(`default ${address}`);
+  const members = '{{.Name}}:{{range .Containers}}{{.IPv4Address}}{{end}}';
+  expect(await daemon.dockerOk(['network', 'inspect', '-f', members, 'bridge', 'none'])).toBe(
+    `bridge:${address}/32\nnone:`,
+  );
+  await remove('shown');
+});
+
 test('a port of the node alone leads to its task, which sees who asks, and needs no network for it', async () => {
   await create('fixed', '-p', 'mode=host,published=8070,target=80');
   await create('chosen', '-p', 'mode=host,target=80');

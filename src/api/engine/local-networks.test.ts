@@ -26,16 +26,10 @@ const ask = (method: NetworkQuestion['method'], path: string, query = '', body?:
   );
 };
 
-test.each(['host', 'none'])('%s is there and can not be removed', async (name) => {
+test.each(['bridge', 'host', 'none'])('%s is there and can not be removed', async (name) => {
   expect(await ask('GET', `/${name}`)).toMatchObject({ Name: name });
   const refused = { kind: 'forbidden', message: `${name} is a pre-defined network and cannot be removed` };
   await expect(ask('DELETE', `/${name}`)).rejects.toMatchObject(refused);
-});
-
-test('there is no bridge', async () => {
-  const absent = { kind: 'notFound', message: 'network bridge not found' };
-  await expect(ask('GET', '/bridge')).rejects.toMatchObject(absent);
-  await expect(ask('DELETE', '/bridge')).rejects.toMatchObject(absent);
 });
 
 test('networks of settings alone are kept, shown and removed', async () => {
@@ -61,7 +55,7 @@ test('they are listed by filters', async () => {
     const listed = await ask('GET', '', `?${new URLSearchParams({ filters: JSON.stringify(filters) })}`);
     return (listed as ReadonlyArray<{ readonly Name: string }>).map(({ Name }) => Name);
   };
-  expect(await names({})).toEqual(['host', 'none']);
+  expect(await names({})).toEqual(['bridge', 'host', 'none']);
   expect(await names({ driver: ['null'] })).toEqual(['none']);
   expect(await names({ scope: ['swarm'] })).toEqual([]);
   expect(await names({ type: ['custom'] })).toEqual([]);

@@ -1,15 +1,16 @@
 import { createHash } from 'node:crypto';
 import { Refusal } from '../../base/index.ts';
 import type { LocalEngine } from '../../engine/index.ts';
-import type { NetworkSpec } from '../../model/index.ts';
+import { LOCAL_BRIDGE_ID, type NetworkSpec } from '../../model/index.ts';
 import { anyValue, type Filters, labelsMatch, parseFilters } from '../filters.ts';
 import { givenNetwork, type ShownNetwork } from '../given-network.ts';
 import type { NetworkQuestion } from '../ports.ts';
 import { addConfigNetwork, type ConfigNetwork, type ConfigNetworkStore } from './config-networks.ts';
 import { joinedNetworks, type ListedContainer } from './joined-networks.ts';
 
-/** What containers can be connected to without networks between them: the machine's own, and a loopback of their own. */
+/** What containers can be connected to without networks between them: a link to the machine, the machine's own, and a loopback of their own. */
 const builtIn = [
+  { Name: 'bridge', Driver: 'bridge' },
   { Name: 'host', Driver: 'host' },
   { Name: 'none', Driver: 'null' },
 ] as const;
@@ -23,8 +24,8 @@ export interface LocalNetworkPorts {
 }
 
 /**
- * Answers for the networks of the daemon's own engine: those of the swarm as long as containers here are in them. It has no `bridge`: containers are
- * not connected to each other yet. Those that people make have settings alone.
+ * Answers for the networks of the daemon's own engine: those of the swarm as long as containers here are in them. On `bridge` are the
+ * tasks that name none. Those that people make have settings alone.
  */
 export async function askLocalNetworks(
   { engine, configNetworks }: LocalNetworkPorts,
@@ -38,7 +39,8 @@ export async function askLocalNetworks(
     return name === 'prune' ? { NetworksDeleted: null } : await create(configNetworks, question);
   // Summaries have the Engine API's shape.
   const running = (await engine.listContainerSummaries({ all: false, filters: {} })) as readonly ListedContainer[];
-  const ofSwarm = joinedNetworks(running);
+  const joined = joinedNetworks(running);
+  const ofSwarm = joined.filter(({ Id }) => Id !== LOCAL_BRIDGE_ID);
   const all = [...builtIn.map(describe), ...configNetworks.all.map(describeConfig), ...ofSwarm];
   if (name === '') return listed(all, parseFilters(query));
   const network = find(all, name);
@@ -48,6 +50,8 @@ export async function askLocalNetworks(
     if (!network.ConfigOnly) throw new Refusal('network-predefined', { name: network.Name });
     return await configNetworks.change((networks) => networks.filter(({ Spec }) => Spec.Name !== network.Name));
   }
+  if (network.Id === LOCAL_BRIDGE_ID)
+    return { ...network, Containers: joined.find(({ Id }) => Id === LOCAL_BRIDGE_ID)?.Containers ?? {} };
   return network.Scope === 'swarm' || network.ConfigOnly
     ? network
     : { ...network, Containers: connected(running, network.Name) };
@@ -80,6 +84,7 @@ function describeConfig({ Created, Spec }: ConfigNetwork): ShownNetwork {
 }
 
 function idOf(name: string): string {
+  if (name === 'bridge') return LOCAL_BRIDGE_ID;
   return createHash('sha256').update(`ruche network ${name}`).digest('hex');
 }
 
@@ -102,7 +107,7 @@ function find(all: readonly ShownNetwork[], text: string): ShownNetwork | undefi
   return exact ?? (/^[0-9a-f]{4,}$/.test(text) ? all.find(({ Id }) => Id.startsWith(text)) : undefined);
 }
 
-/** Running containers on one of the two: whoever is in no other network and does not ask for the machine's has its own loopback. */
+/** Running containers on `host` or `none`: whoever is in no other network and does not ask for the machine's has its own loopback. */
 function connected(running: readonly ListedContainer[], network: string): Readonly<Record<string, object>> {
   const addresses = { EndpointID: '', MacAddress: '', IPv4Address: '', IPv6Address: '' };
   const isThere = ({ HostConfig, NetworkSettings }: ListedContainer) =>

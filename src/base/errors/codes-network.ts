@@ -12,8 +12,12 @@ export const networkErrors = {
   },
   'networks-of-another-daemon': {
     kind: 'unavailable',
-    text: () =>
-      'another daemon of this machine has networks: two need a network namespace each, as in `ruche lab`, or that one leaves its swarm',
+    text: ({ namespace }) =>
+      `another daemon of this machine has networks: two need a network namespace each, as in \`ruche lab\`, or that one leaves its swarm${
+        namespace === undefined
+          ? ''
+          : `; if it is gone for good, end its containers and run \`ip netns delete ${namespace}\``
+      }`,
   },
   'network-not-as-planned': {
     kind: 'unavailable',

@@ -8,11 +8,11 @@ import type { Log } from '../log.ts';
 import { ContainerLinks } from './container-links.ts';
 import { ContainerPlaces } from './container-places.ts';
 import { EngineNetworks } from './engine-networks.ts';
+import { portsOfTasks } from './given-to-tasks.ts';
 import { HandRunContainers } from './hand-run.ts';
 import { startMissed } from './missed-starts.ts';
 import type { AttachmentPort, NodeEngine } from './node-engine.ts';
 import { type OpenNetworksOptions, openNetworks, openTunnelKeys } from './open-networks.ts';
-import { portsOfTasks } from './ports-of-tasks.ts';
 import { toldNetwork } from './told-network.ts';
 
 export interface DockerNetworksOptions extends Omit<OpenNetworksOptions, 'left' | 'list'> {

@@ -78,7 +78,7 @@ export function openNetworks({
   const keeper = new NodeKeeper({ path: join(runDirectory, `${owner}-keeper.sock`), clock, log });
   const onDamage = (where?: readonly string[]) => networks.mend(where);
   const watch = new KernelWatch({ follow: followProgram, run: runOnText, clock, log, onDamage });
-  const hold = new MachineHold({ run: runOnText, notePath: join(runDirectory, `${owner}-forwards`) });
+  const hold = new MachineHold({ run: runOnText, owner, notePath: join(runDirectory, `${owner}-forwards`) });
   const firewall = new Firewall({ run: runOnText, clock, log });
   const shells = { namespaces, kernel, hold, watch, firewall, keeper };
   const reached = () => machineRanges().map(({ Prefix }) => Prefix);

@@ -3,8 +3,8 @@ import type { Engine } from '../../engine/index.ts';
 import { isId, type NetworkFact, type TaskId } from '../../model/index.ts';
 import { aloneTasks, DeviceLinks } from '../../network/index.ts';
 import type { ConfigNetworks } from './config-networks.ts';
+import { addressesOfTasks, portsOfTasks } from './given-to-tasks.ts';
 import { type OpenNetworksOptions, openNetworks } from './open-networks.ts';
-import { portsOfTasks } from './ports-of-tasks.ts';
 import { toldNetwork } from './told-network.ts';
 
 export interface TaskNamespacesOptions extends Omit<OpenNetworksOptions, 'left'> {
@@ -22,8 +22,10 @@ export function taskNamespaces({ engine, configNetworks, ...options }: TaskNames
   };
   const left = async () => {
     const tasks = await listTasks();
-    if (tasks.length === 0) return { alone: new Map(), hostPorts: new Map() };
-    return { alone: aloneTasks(await kernel.readMachine(), tasks), hostPorts: await portsOfTasks(engine, portsOf) };
+    const promised = await addressesOfTasks(engine);
+    if (tasks.length === 0) return { alone: new Map(), hostPorts: new Map(), promised };
+    const alone = aloneTasks(await kernel.readMachine(), tasks);
+    return { alone, hostPorts: await portsOfTasks(engine, portsOf), promised };
   };
   const { networks, nameServer, kernel, run, list } = openNetworks({ ...options, left });
   const namespaces = async () => (await listTasks()).map((id) => prefix + id);

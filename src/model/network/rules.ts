@@ -1,4 +1,5 @@
 import { type Instant, Refusal } from '../../base/index.ts';
+import type { NetworkId } from '../ids.ts';
 import type { ServiceSpec } from '../service/service-spec.ts';
 import type { NetworkSpec } from './network.ts';
 
@@ -23,6 +24,9 @@ export function restsUntil(endedAt: Instant): Instant {
 
 /** Networks that are a mode of the container: every node has them, no manager gives addresses in them. */
 export const predefinedNetworks = ['host', 'bridge'] as const;
+
+/** Of `bridge` on the embedded engine, in the form that Docker gives to networks of one machine. */
+export const LOCAL_BRIDGE_ID = 'e2b63536c35279becc621041b4cc82aae5c67747c2acfe3a9c134e787d53054b' as NetworkId;
 
 export function isPredefinedNetwork(target: string): boolean {
   return predefinedNetworks.some((name) => name === target);

@@ -15,8 +15,8 @@ async function setUp(forwarding: '0' | '1', others = '') {
   const name = `ruche-test-${process.pid}`;
   const forwardingPath = join(directory, 'ip_forward');
   await writeFile(forwardingPath, `${forwarding}\n`);
-  const hold = () =>
-    new MachineHold({ name, forwardingPath, notePath: join(directory, 'note'), run: async () => others });
+  const hold = (owner = 'ruche') =>
+    new MachineHold({ name, owner, forwardingPath, notePath: join(directory, 'note'), run: async () => others });
   return { hold, forwardingPath };
 }
 
@@ -48,4 +48,16 @@ test.each([
   await next.giveBack();
   next.release();
   expect((await readFile(forwardingPath, 'latin1')).trim()).toBe(after);
+});
+
+test.each([
+  'ruche-1a2b-web1',
+  'ruche-1a2b-net-demo',
+])('a daemon that is away keeps the machine while a link leads to %s', async (namespace) => {
+  const link = `7: ruche._web1@if2: <UP> mtu 1500\\    link/ether 02:42:a9:fe:ff:01 link-netns ${namespace}`;
+  const { hold } = await setUp('1', `5: veth1@if2: <UP> mtu 1500 link-netns blue\n${link}\n`);
+  await expect(hold('ruche').take()).rejects.toThrow(`ip netns delete ${namespace}`);
+  const back = hold('ruche-1a2b');
+  expect(await back.isOurs()).toBe(true);
+  back.release();
 });

@@ -3,6 +3,7 @@ import { access, readFile, rm, writeFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { Unavailable } from '../../base/index.ts';
+import { isOwnNamespace, LINK_PREFIX } from '../plan/names.ts';
 import type { RunOnText } from './kernel.ts';
 
 /** Abstract, so that there is one in each network namespace, and none after the end of the process that has it. */
@@ -11,6 +12,8 @@ const FORWARDING = '/proc/sys/net/ipv4/ip_forward';
 
 export interface MachineHoldOptions {
   readonly run: RunOnText;
+  /** Begins the names of this daemon's namespaces. */
+  readonly owner: string;
   /**
    * A file that is there as long as the machine forwards for us alone, with the links that it had when it did not. It goes with a restart of the
    * machine, as its switches do.
@@ -53,7 +56,7 @@ export class MachineHold {
       await this.take();
       return true;
     } catch (error) {
-      if (error instanceof Unavailable) return false;
+      if (error instanceof Unavailable && error.code === 'networks-of-another-daemon') return false;
       throw error;
     }
   }
@@ -67,7 +70,26 @@ export class MachineHold {
       throw new Unavailable('networks-of-another-daemon', { cause });
     }
     holder.unref();
+    try {
+      await this.#refuseLinksOfOthers();
+      await this.#noteClosedLinks();
+    } catch (error) {
+      holder.close();
+      throw error;
+    }
     this.#holder = holder;
+  }
+
+  /** Tasks of a daemon that is away for a while still need their links. */
+  async #refuseLinksOfOthers(): Promise<void> {
+    const { owner, run } = this.#options;
+    const links = await run(['ip', '-o', 'link', 'show', 'type', 'veth'], '');
+    for (const [, name = '', namespace = ''] of links.matchAll(/^\d+: (\S+) .* link-netns (\S+)/gm))
+      if (name.startsWith(LINK_PREFIX) && !isOwnNamespace(owner, namespace))
+        throw new Unavailable('networks-of-another-daemon', { namespace });
+  }
+
+  async #noteClosedLinks(): Promise<void> {
     const { notePath } = this.#options;
     if ((await readFile(this.#forwardingPath, 'latin1')).trim() === '0')
       await writeFile(notePath, linksOfMachine().join('\n'));

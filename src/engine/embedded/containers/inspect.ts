@@ -6,7 +6,7 @@ import { maskedPaths, readonlyPaths } from '../security/paths.ts';
 import { shownEnvironment } from '../spec/environment.ts';
 import type { ResolvedMount } from '../volumes/resolved-mount.ts';
 import type { Container } from './container.ts';
-import { shownNetworks } from './networks.ts';
+import { networkModeOf, shownNetworks } from './networks.ts';
 import { inspectedPorts } from './ports.ts';
 import type { ContainerRecord } from './record.ts';
 
@@ -178,7 +178,7 @@ function hostConfigOf(record: ContainerRecord, cgroupVersion: 1 | 2): Readonly<R
     MaskedPaths: maskedPaths,
     ReadonlyPaths: readonlyPaths,
     ...asked,
-    NetworkMode: config.NetworkMode || 'none',
+    NetworkMode: networkModeOf(record),
     RestartPolicy: { Name: 'no', MaximumRetryCount: 0 },
     LogConfig: { Type: record.log.driver, Config: config.LogConfig?.Config ?? {} },
   };

@@ -38,3 +38,8 @@ export function isInNetwork({ create, networks = [] }: ContainerRecord, value: s
   if (networks.length === 0) return (create.HostConfig?.NetworkMode || 'none') === value;
   return networks.some(({ id, network }) => network === value || (value.length >= 4 && id.startsWith(value)));
 }
+
+/** As a container shows it that asked for none: `none` is for who has its loopback alone. */
+export function networkModeOf({ create, networks = [] }: ContainerRecord): string {
+  return create.HostConfig?.NetworkMode || (networks.length > 0 ? 'default' : 'none');
+}

@@ -3,7 +3,7 @@ import { compareTimestamps } from '../../../model/index.ts';
 import type { ContainerFilters, ContainerListOptions } from '../../port/local.ts';
 import type { Container } from './container.ts';
 import { mountPoint, secondsOf, stateOf } from './inspect.ts';
-import { isInNetwork, shownNetworks } from './networks.ts';
+import { isInNetwork, networkModeOf, shownNetworks } from './networks.ts';
 import { listedPorts } from './ports.ts';
 import { isOfTask } from './record.ts';
 import type { ContainerTable } from './table.ts';
@@ -61,7 +61,7 @@ export function summaryOf(container: Container, now: Instant): Readonly<Record<s
     Labels: { ...record.image.config.Labels, ...record.create.Labels },
     State: stateOf(record).Status,
     Status: statusText(container, now),
-    HostConfig: { NetworkMode: record.create.HostConfig?.NetworkMode || 'none' },
+    HostConfig: { NetworkMode: networkModeOf(record) },
     NetworkSettings: { Networks: shownNetworks(record) },
     Mounts: record.mounts.map(mountPoint),
   };
