@@ -16,6 +16,12 @@ const flags = {
     takes: '<address>',
     about: 'serve /metrics, /health and /ready there; a port alone is one of loopback',
   },
+  listen: { flag: '--listen', takes: '<address...>', about: 'serve the API there as well, as 10.0.0.1:2376' },
+  tlsVerify: { flag: '--tlsverify', takes: '', about: 'by TLS, to clients with a certificate' },
+  tlsCa: { flag: '--tlscacert', takes: '<file>', about: 'authority of these certificates' },
+  tlsCert: { flag: '--tlscert', takes: '<file>', about: 'certificate of this daemon' },
+  tlsKey: { flag: '--tlskey', takes: '<file>', about: 'its key' },
+  insecureLoopback: { flag: '--insecure-loopback', takes: '', about: 'without TLS, on addresses of loopback only' },
   logLevel: { flag: '--log-level', takes: '<level>', about: 'what is logged: error, warn, info or debug' },
 } as const;
 
@@ -32,7 +38,7 @@ export function registerDaemon(program: Command): void {
 
 function withFlags(command: Command): Command {
   command.option('--config <file>', 'configuration file instead of /etc/ruche/ruche.json');
-  for (const { flag, takes, about } of Object.values(flags)) command.option(`${flag} ${takes}`, about);
+  for (const { flag, takes, about } of Object.values(flags)) command.option(`${flag} ${takes}`.trim(), about);
   return command;
 }
 

@@ -19,10 +19,10 @@ afterEach(async () => {
 });
 
 /** A daemon that also listens on a port of loopback, and that port. */
-async function listening(configuration: Readonly<Record<string, unknown>>): Promise<{ daemon: Daemon; port: string }> {
+async function listening(flags: readonly string[]): Promise<{ daemon: Daemon; port: string }> {
   const started = await Daemon.start({
     engine: 'embedded',
-    configuration: { listen: ['127.0.0.1:0'], ...configuration },
+    flags: ['--listen', '127.0.0.1:0', ...flags],
   });
   daemon = started;
   // What it says of itself comes by another way than its answers, and may be read after them.
@@ -37,7 +37,7 @@ describe('TLS with client certificates', () => {
   test('serves who has one of the right authority, and nobody else', async () => {
     const [ours, strange] = [await makeAuthority(directory, 'ours'), await makeAuthority(directory, 'strange')];
     const server = await ours.issue('server');
-    const tls = { tlsVerify: true, tlsCa: ours.caFile, tlsCert: server.cert, tlsKey: server.key };
+    const tls = ['--tlsverify', '--tlscacert', ours.caFile, '--tlscert', server.cert, '--tlskey', server.key];
     const { daemon, port } = await listening(tls);
     const docker = (files: readonly string[]) => {
       const host = ['-H', `tcp://127.0.0.1:${port}`, '--tls', '--tlsverify', '--tlscacert', ours.caFile];
@@ -58,7 +58,7 @@ describe('TLS with client certificates', () => {
 
 describe('a port of loopback without TLS, by explicit flag', () => {
   test('serves local programs, and no web page: a foreign Origin or Host is refused', async () => {
-    const { port } = await listening({ insecureLoopback: true });
+    const { port } = await listening(['--insecure-loopback']);
     const host = `127.0.0.1:${port}`;
     const docker = await run('docker', ['-H', `tcp://${host}`, 'version', '--format', '{{.Server.APIVersion}}']);
     expect(docker.status).toBe(0);
@@ -85,9 +85,9 @@ function get(authority: string, headers: Readonly<Record<string, string>>): Prom
 }
 
 test.each([
-  ['without TLS and without the flag', {}, 'refusing to serve the API on tcp://'],
-  ['with the flag, but beyond loopback', { insecureLoopback: true, listen: ['0.0.0.0:0'] }, 'loopback'],
-  ['with TLS, but without files', { tlsVerify: true }, 'tlsCa'],
-])('%s a port is refused at the start', async (_what, configuration, words) => {
-  await expect(listening(configuration)).rejects.toThrow(words);
+  ['without TLS and without the flag', [], 'refusing to serve the API on tcp://'],
+  ['with the flag, but beyond loopback', ['--insecure-loopback', '--listen', '0.0.0.0:0'], 'loopback'],
+  ['with TLS, but without files', ['--tlsverify'], 'tlsCa'],
+])('%s a port is refused at the start', async (_what, flags, words) => {
+  await expect(listening(flags)).rejects.toThrow(words);
 });

@@ -15,6 +15,8 @@ export interface DaemonOptions {
   readonly dockerSocket?: string;
   /** Lays settings over the configuration file. */
   readonly configuration?: Readonly<Record<string, unknown>>;
+  /** More of its command line. */
+  readonly flags?: readonly string[];
   /** Keeps state and run directories that a daemon before left. */
   readonly directory?: string;
   /** Instead of one of its own: another daemon's. */
@@ -86,6 +88,7 @@ export class Daemon {
       join(this.directory, 'state'),
       '--run',
       this.#options.runDirectory ?? join(this.directory, 'run'),
+      ...(this.#options.flags ?? []),
     ];
     const docker = dockerSocket === undefined ? [] : ['--docker-socket', dockerSocket];
     const config = await this.#writeConfiguration();
