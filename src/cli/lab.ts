@@ -101,6 +101,7 @@ export function registerLab(program: Command): void {
     .action(async (names: string[], flags: LabFlag) => {
       const found = await labOf(flags);
       await killHosts(found, hostsNamed(found, names));
+      process.stderr.write(`without power: ${names.join(', ')}\n`);
     });
   lab
     .command('start [hosts...]')
@@ -157,11 +158,10 @@ async function up(flags: UpFlags): Promise<void> {
     process.stdout.write('It was up before, and stays.\n');
     return;
   }
-  const isThere = await followLab(raised);
+  const lastsUntil = await followLab(raised);
   process.stdout.write('Ctrl-C takes it down.\n');
-  await untilAborted(stop.signal);
-  if (!(await isThere())) {
-    process.stderr.write('\nit was taken down before\n');
+  if (!(await lastsUntil(stop.signal))) {
+    process.stderr.write('\nit was taken down from elsewhere\n');
     return;
   }
   process.stderr.write('\ntaking it down\n');
@@ -197,19 +197,6 @@ function environmentOf(lab: Lab, host: Host): NodeJS.ProcessEnv {
 async function isUp(name: string): Promise<boolean> {
   const lab = (await listLabs()).find((each) => each.name === name);
   return lab !== undefined && (await statesOf(lab)).every((host) => host.isUp);
-}
-
-function untilAborted(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    // Something must keep this process, which does nothing else.
-    const alive = setInterval(() => undefined, 2 ** 30);
-    const end = (): void => {
-      clearInterval(alive);
-      resolve();
-    };
-    signal.addEventListener('abort', end, { once: true });
-    if (signal.aborted) end();
-  });
 }
 
 async function list(): Promise<void> {

@@ -178,7 +178,7 @@ async function socketListener({ socket, group, runDirectory }: Configuration, lo
   // Only root may give a socket to a group that it is not in itself.
   if (!isRoot && group === 'ruche') return { kind: 'unix', path: socket };
   if (isThere || group !== 'ruche') return { kind: 'unix', path: socket, group };
-  log.warn({ group }, 'no such group: only root may use the socket; groupadd --system ruche, then restart');
+  log.info({ group }, 'no such group: only root may use the socket; groupadd --system ruche, then restart');
   return { kind: 'unix', path: socket };
 }
 

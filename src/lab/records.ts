@@ -1,5 +1,6 @@
 import { mkdir, open, readdir, readFile, rename, rm, rmdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { Refusal } from '../base/index.ts';
 import { replaceFile } from '../files/index.ts';
 import { runCommand } from './command.ts';
@@ -82,18 +83,31 @@ async function takesPlace(draft: string, directory: string): Promise<boolean> {
   }
 }
 
-/** Returns what tells later whether this lab is there still, and not another one that has its number by then. */
-export async function followLab(lab: Lab): Promise<() => Promise<boolean>> {
+/** Between two looks whether a lab is there still, ms. */
+const LOOK_MS = 250;
+
+/**
+ * Returns what waits until this lab is gone or the signal aborts, and tells whether it is there then, and not another one that has its number
+ * by that time.
+ */
+export async function followLab(lab: Lab): Promise<(signal: AbortSignal) => Promise<boolean>> {
   // As long as it is open, no later directory can have its inode.
   const held = await open(directoryOf(lab));
-  return async () => {
+  const { ino } = await held.stat();
+  const isThere = async () => {
     const found = await stat(directoryOf(lab)).catch((error: unknown) => {
       if (codeOf(error) === 'ENOENT') return undefined;
       throw error;
     });
-    const { ino } = await held.stat();
-    await held.close();
     return found?.ino === ino;
+  };
+  return async (signal) => {
+    try {
+      while (!signal.aborted && (await isThere())) await delay(LOOK_MS);
+      return await isThere();
+    } finally {
+      await held.close();
+    }
   };
 }
 

@@ -209,18 +209,19 @@ test('a lab is not left behind when the command fails that it was made for', asy
   expect((await listLabs()).map((each) => each.name)).not.toContain(`${name}-run`);
 });
 
-test('a terminal whose lab was taken down leaves the one alone that has its number now', async () => {
+test('a terminal whose lab was taken down ends, and leaves the one alone that has its number now', async () => {
   const [first, next] = [`${name}-first`, `${name}-next`];
   const size = ['--no-swarm', '--managers', '1', '--workers', '0'];
   const attached = spawn(process.execPath, ['dist/ruche.mjs', 'lab', 'up', '--lab', first, ...size, '--attach']);
   let said = '';
   for (const output of [attached.stdout, attached.stderr]) output.on('data', (text) => (said += String(text)));
   await until('the first is up', async () => said.includes('Ctrl-C takes it down'));
+  attached.kill('SIGSTOP');
   await labOk(['down', '--lab', first]);
   await labOk(['up', '--lab', next, ...size]);
-  attached.kill('SIGINT');
-  expect(await once(attached, 'exit')).toEqual([0, null]);
-  expect(said).toContain('it was taken down before');
+  attached.kill('SIGCONT');
+  expect(await once(attached, 'close')).toEqual([0, null]);
+  expect(said).toContain('it was taken down from elsewhere');
   expect(await labOk(['exec', '--lab', next, 'node1', 'hostname'])).toBe('node1');
   await labOk(['down', '--lab', next]);
 });

@@ -25,10 +25,21 @@ const socket = (process.env.DOCKER_HOST ?? '').replace(/^unix:\/\//, '');
 const nodes = await askApi(socket, '/nodes');
 // Who wants no swarm gets none of this either.
 if (nodes.ok) {
-  await uploadTo(socket, '/images/load?quiet=1', demoImages());
-  await deploy();
+  await step('images', () => uploadTo(socket, '/images/load?quiet=1', demoImages()));
+  await step('slip', deploy);
   // What the API documents.
-  process.stdout.write(await guide(nodes.body as readonly ShownNode[]));
+  process.stdout.write(await step('poule', () => guide(nodes.body as readonly ShownNode[])));
+}
+
+/** Says what is waited for, and how long it took. */
+async function step<T>(what: string, work: () => Promise<T>): Promise<T> {
+  const began = performance.now();
+  process.stderr.write(`demo: ${what} …`);
+  try {
+    return await work();
+  } finally {
+    process.stderr.write(` ${((performance.now() - began) / 1000).toFixed(1)} s\n`);
+  }
 }
 
 /** As the commands in the example's README do, and in such a way that one sees roll-outs succeed and fail. */

@@ -26,7 +26,13 @@ function pack(name: keyof typeof versions, own: readonly string[]) {
     programs: ['node'],
     searchPath: dirname(process.execPath),
   };
-  const changes = [`ENTRYPOINT ["node", "/${name}/${name}.mjs"]`, 'EXPOSE 8080', 'USER nobody', ...own];
+  const changes = [
+    `ENTRYPOINT ["node", "/${name}/${name}.mjs"]`,
+    'EXPOSE 8080',
+    'USER nobody',
+    'ENV HOME=/tmp',
+    ...own,
+  ];
   return packImages(
     files,
     versions[name].map((version) => ({
