@@ -236,7 +236,9 @@ export class Images implements ImageSource {
 
   /** An archive that `docker load` reads. An unknown name is refused at once, before an answer has begun. */
   save(names: readonly string[], signal: AbortSignal): AsyncGenerator<Buffer> {
-    for (const name of names) requireImages(this.#content.state, name);
+    const found = names.flatMap((name) => requireImages(this.#content.state, name));
+    for (const id of new Set(found.map((image) => image.id)))
+      this.#options.onEvent?.({ action: 'save', actor: id, name: id });
     return saveImages(this.#content, names, signal);
   }
 

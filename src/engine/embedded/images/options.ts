@@ -23,7 +23,7 @@ export interface ImagesOptions {
 }
 
 export interface ImageEvent {
-  readonly action: 'pull' | 'load' | 'import' | 'tag' | 'untag' | 'delete';
+  readonly action: 'pull' | 'load' | 'save' | 'import' | 'tag' | 'untag' | 'delete';
   /** Id or name, as Docker's event has it. */
   readonly actor: string;
   readonly name: string;
