@@ -36,6 +36,28 @@ test('a filter by name takes what begins with it; the CLI asks for one service a
   expect(await docker('service ps we --format {{.Name}}')).toBe('we.1');
 });
 
+test('a stack that is deployed again as it was keeps its tasks, and a changed one does not', async () => {
+  const deploy = (environment: readonly string[]) => {
+    const app = { image: 'busybox', command: ['sleep', '600'], stop_signal: 'KILL', environment, networks: ['a', 'b'] };
+    // Its tasks wait for a node: these daemons share a machine, of which one alone can have networks.
+    const services = { app: { ...app, deploy: { replicas: 2, placement: { constraints: ['node.labels.a==b'] } } } };
+    const input = JSON.stringify({ version: '3.8', services, networks: { a: {}, b: {} } });
+    return cluster.manager.dockerOk(['stack', 'deploy', '--resolve-image', 'never', '-c', '-', 'shop'], { input });
+  };
+  const tasks = async () => (await docker('service ps -q -f desired-state=running shop_app')).split('\n').sort();
+  await deploy(['A=1', 'B=2']);
+  await expect.poll(tasks).toHaveLength(2);
+  const first = await tasks();
+  await deploy(['B=2', 'A=1']);
+  // The leader has seen the second deployment when it has acted on what came after it.
+  await docker('service scale -d shop_app=3');
+  await expect.poll(tasks).toHaveLength(3);
+  expect(await tasks()).toEqual(expect.arrayContaining(first));
+  await deploy(['A=2']);
+  await expect.poll(tasks).not.toEqual(expect.arrayContaining(first));
+  await docker('stack rm shop');
+});
+
 test('a rotated token: the old one is refused, the nodes that are in stay', async () => {
   const [worker, newcomer] = cluster.workers;
   if (worker === undefined || newcomer === undefined) throw new Error('two workers');
