@@ -3,6 +3,7 @@ import { spawn } from 'node:child_process';
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, openSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { oursInKernel } from './ours-in-kernel.ts';
 import { REPORT_FILE, type TestReport } from './test-report.ts';
 
 interface Step {
@@ -49,7 +50,7 @@ const simulations: Step[] = [
   { name: 'sim', command: [...simulator, '--seeds', SEEDS, '--require-coverage'], hasOwnSession: true },
   {
     name: 'sim of managers',
-    command: [...simulator, '--seeds', CLUSTER_SEEDS, '--managers', '3'],
+    command: [...simulator, '--seeds', CLUSTER_SEEDS, '--managers', '3', '--require-coverage'],
     hasOwnSession: true,
   },
   { name: 'self-test', command: [...simulator, '--self-test'], hasOwnSession: true },
@@ -74,6 +75,7 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const)
 const counts = { passed: 0, failed: 0 };
 /** What failed and why: told once more at the end, where whoever has only the end of a long output finds it. */
 const failures: string[] = [];
+const inKernelBefore = isRoot ? oursInKernel() : new Set();
 const simulated = playBeside(simulations);
 for (const step of steps) {
   process.stdout.write(`\n=== ${step.name}\n`);
@@ -83,6 +85,11 @@ for (const told of await simulated) process.stdout.write(told);
 const left = readdirSync(scratch).filter((name) => name.startsWith('ruche'));
 if (left.length > 0) {
   failures.push(`left behind in ${scratch}: ${left.join(', ')}`);
+  counts.failed++;
+}
+const leftInKernel = isRoot ? [...oursInKernel().difference(inKernelBefore)] : [];
+if (leftInKernel.length > 0) {
+  failures.push(`left behind in the kernel: ${leftInKernel.join(', ')}`);
   counts.failed++;
 }
 if (!isRoot) process.stdout.write('\nTests on the kernel and the engines were left out: they need root.\n');
@@ -121,6 +128,10 @@ function run({ command, report, hasOwnSession = false }: Step, output: number | 
       env: {
         ...process.env,
         TMPDIR: scratch,
+        // Tests trust no authority but their own, and each start would read those of the machine.
+        NODE_EXTRA_CA_CERTS: undefined,
+        // All processors are busy: more threads for garbage wait for each other.
+        NODE_OPTIONS: `--v8-pool-size=1 ${process.env.NODE_OPTIONS ?? ''}`,
         NODE_COMPILE_CACHE: compiled,
         ...(report !== undefined && { [REPORT_FILE]: report }),
       },
