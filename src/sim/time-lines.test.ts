@@ -5,8 +5,7 @@ import { runScenario } from './run.ts';
 
 /**
  * The worked time-lines of Swarm (behaviour reference 14), played by the whole of a manager and its agents with no fault but those of
- * the time-line. Seconds count from the first request. Several leaders and networks are not in the simulator; see
- * test/conformance/checklist.md for what holds them.
+ * the time-line. Seconds count from the first request. The day until tasks of a lost node are orphaned is played by that loop's own test.
  */
 
 /** When the cluster of a run stands and its scenario begins, s. */
@@ -69,16 +68,17 @@ class Story {
 interface Played {
   /** Workers besides the manager, which runs tasks as well. */
   readonly workers?: number;
+  readonly managers?: number;
   /** The last moment that the test looks at. */
   readonly untilS: number;
   readonly requests: ReadonlyArray<readonly [atS: number, request: Request]>;
   readonly faults?: ReadonlyArray<readonly [atS: number, fault: Fault]>;
 }
 
-async function play({ workers = 1, untilS, requests, faults = [] }: Played): Promise<Story> {
+async function play({ workers = 1, managers = 1, untilS, requests, faults = [] }: Played): Promise<Story> {
   const plan = {
     ...defaultPlan,
-    cluster: { ...defaultPlan.cluster, workers, historyLimit: 5 },
+    cluster: { ...defaultPlan.cluster, workers, managers, historyLimit: 5 },
     workload: { ...defaultPlan.workload, services: 0 },
     turmoilMs: untilS * 1_000,
     faults: [],
@@ -100,7 +100,17 @@ function within(at: number, from: number, length: number): void {
 }
 
 test('service create: three tasks are placed in one entry and run within two seconds; no roll-out is seen', async () => {
-  const story = await play({ workers: 2, untilS: 8, requests: [[0, create({ replicas: 3 })]] });
+  const story = await play({
+    workers: 2,
+    untilS: 8,
+    requests: [
+      [0, { kind: 'createNetwork', network: 'front', six: false }],
+      [0.1, create({ replicas: 3, networks: ['front'], ports: [8080] })],
+    ],
+  });
+  // Written again with its addresses and its port, and of the same spec.
+  const [created, allocated] = story.all(/^service web /).map(({ text }) => text);
+  expect(`${allocated} created`).toBe(created);
   const placed = story.all(/^task web\.\d .*: assigned, desired running$/);
   expect(placed.map(({ text }) => text.split(' ')[1])).toEqual(['web.1', 'web.2', 'web.3']);
   expect(new Set(placed.map(({ at }) => at)).size).toBe(1);
@@ -251,6 +261,42 @@ describe('the leader goes and comes again', () => {
     expect(ran).toHaveLength(3);
     for (const [number, { at }] of made.slice(1).entries()) within(at, (ran[number] ?? 0) + 3, AT_ONCE);
     within(story.at(/completed: update completed$/), (ran[2] ?? 0) + 5, AT_ONCE);
+  });
+});
+
+describe('the leader of three managers crashes', () => {
+  const crash = (atS: number) => [[atS, { kind: 'crash', node: 'leader', forMs: 25_000 }]] as const;
+  const constraint = 'node.role==worker';
+
+  test('another leads within two seconds, no worker is down, and a restart delay goes on', async () => {
+    const story = await play({
+      managers: 3,
+      untilS: 30,
+      requests: [
+        [0, create({ replicas: 1, image: 'broken:1', restartDelayMs: 10_000, constraint })],
+        [6, create({ replicas: 0 }, 'later')],
+      ],
+      faults: crash(4),
+    });
+    within(story.at(/^service later .* created/), 6, AT_ONCE);
+    expect(story.all(/^node worker\d down/)).toEqual([]);
+    const [first = 0, second = 0] = story.all(/^task web\.1 .*: failed, desired running/).map(({ at }) => at);
+    within(second, first + 10, START);
+  });
+
+  test('a roll-out goes on with the slots that are left, before it is back', async () => {
+    const story = await play({
+      managers: 3,
+      untilS: 35,
+      requests: [
+        [0, create({ replicas: 3, updateDelayMs: 3_000, constraint })],
+        [5, update({ image: 'steady:2' })],
+      ],
+      faults: crash(7),
+    });
+    const made = story.all(/^task web\.\d .* v\d+: assigned, desired ready$/, 5);
+    expect(made.map(({ text }) => text.split(' ')[1])).toEqual(['web.1', 'web.2', 'web.3']);
+    within(story.at(/completed: update completed$/), 5 + 2 * 3 + 5, 3 * (STOP + START));
   });
 });
 

@@ -60,10 +60,10 @@ function boundOf(view: View, task: Task): Micros | undefined {
     return isFollowedUp ? DECIDED_WITHIN : undefined;
   }
   if (isStopped) return compareStates(State, 'assigned') < 0 ? DECIDED_WITHIN : MOVED_WITHIN;
-  if (task.DesiredState === 'ready') {
+  if (task.DesiredState === 'ready' && State === 'ready') {
     const { StartAt = 0, StartBy = StartAt } = task.Internal;
     // Held until its deadline, which is in store time.
-    return State === 'ready' && view.storeTime > StartBy + 5_000 ? DECIDED_WITHIN : undefined;
+    return view.storeTime > StartBy + 5_000 ? DECIDED_WITHIN : undefined;
   }
   switch (State) {
     case 'new':
