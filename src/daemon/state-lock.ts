@@ -1,15 +1,8 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { type FileHandle, open, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf, Refusal } from '../base/index.ts';
+import { tryLock } from '../files/index.ts';
 import { makeDirectory } from './make-directory.ts';
-
-/** The descriptor under which `flock` finds the directory. */
-const CHILD_FD = 3;
-
-/** What `flock` ends with when another has the lock. */
-const HELD_STATUS = 1;
 
 /**
  * Makes this process the only daemon on a state directory, and the directory where there is none. The kernel keeps the lock with
@@ -31,22 +24,12 @@ export async function lockState(directory: string): Promise<() => Promise<void>>
   }
 }
 
-/** Node.js has no call for it. The lock belongs to the open file that the child inherits, and stays when the child has ended. */
 async function locks(handle: FileHandle, directory: string): Promise<boolean> {
-  const flock = spawn('flock', ['-x', '-n', String(CHILD_FD)], { stdio: ['ignore', 'ignore', 'pipe', handle.fd] });
-  let complaint = '';
-  flock.stderr?.on('data', (text) => {
-    complaint += String(text);
-  });
-  let status: number | null;
   try {
-    [status] = await once(flock, 'close');
+    return await tryLock(handle.fd);
   } catch (cause) {
     throw new Refusal('state-lock-unavailable', { directory, reason: messageOf(cause), cause });
   }
-  if (status === 0) return true;
-  if (status === HELD_STATUS && complaint === '') return false;
-  throw new Refusal('state-lock-unavailable', { directory, reason: complaint.trim() || `flock ended with ${status}` });
 }
 
 /** The process that has the directory open with a lock on it; one in another PID namespace is not seen. Walks all open files. */

@@ -16,10 +16,10 @@ export interface NodeNetworksOptions {
   readonly namespaces: Pick<NetworkNamespaces, 'make' | 'remove'>;
   readonly kernel: Pick<
     NetworkKernel,
-    'make' | 'apply' | 'runAll' | 'linksUp' | 'noteNew' | 'doubt' | 'hasSandboxes' | 'leftOut'
+    'make' | 'apply' | 'runAll' | 'linksUp' | 'noteNew' | 'doubt' | 'hasSandboxes' | 'leftOut' | 'whyLeftOut'
   >;
   /** Keeps other daemons out of the machine's own namespace, and leaves that as it was. */
-  readonly hold: Pick<MachineHold, 'take' | 'isOurs' | 'release' | 'giveBack' | 'closedLinks'>;
+  readonly hold: Pick<MachineHold, 'take' | 'isOurs' | 'release' | 'giveBack' | 'closedLinks' | 'forwardsForUs'>;
   /** What the machine reaches by itself now, in CIDR form. */
   readonly reached: () => readonly string[];
   /** Hears of what others change. */

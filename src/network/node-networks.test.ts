@@ -50,6 +50,7 @@ function setUp(tunnels: readonly OwnTunnel[] = []) {
     isPortTaken: false,
     hasLeft: false,
     leftOut: new Set<string>(),
+    whyLeftOut: new Error('Unknown device type'),
     /** Unless another daemon has networks on the machine. */
     isOurs: true,
     /** What each change waits for. */
@@ -78,6 +79,7 @@ function setUp(tunnels: readonly OwnTunnel[] = []) {
     release: () => undefined,
     giveBack: done,
     closedLinks: [],
+    forwardsForUs: false,
   };
   const watch = { namespaces: [], expect: () => undefined, attend: async () => undefined, close: () => undefined };
   const firewall = { open: done, remove: done, close: () => undefined };
@@ -129,7 +131,7 @@ test('a task that is left out hears so, and no other; it is tried again after ha
   know(network, node, task, { ...task, ID: 'web2' as TaskId, Addresses: ['10.0.1.4/24'] });
   kernel.leftOut.add('r-web1');
   const joined = networks.joined('web2' as TaskId, [Network], signal);
-  await expect(networks.joined(web, [Network], signal)).rejects.toMatchObject({ code: 'network-not-as-planned' });
+  await expect(networks.joined(web, [Network], signal)).rejects.toThrow('could not be set up: Unknown device type');
   await joined;
   expect(warnings).toHaveLength(1);
   clock.advance(30_050);

@@ -46,6 +46,7 @@ export class NodeNetworks {
   #isDue = false;
   #isMaking = false;
   #isClosed = false;
+  #isLeaving = false;
   readonly #nextLook: NextLook;
   #cancelRetry: Cancel = () => undefined;
   readonly #news = new HeldNews();
@@ -206,10 +207,15 @@ export class NodeNetworks {
   /** Takes everything away; resolves when nothing is left. */
   async leave(): Promise<void> {
     this.#tasks.endReadiness();
-    this.know(new Map(), this.#nodeId);
-    // A task that is in no network is in all of them.
-    await this.#joining.add('' as TaskId, []);
-    await this.#options.hold.giveBack();
+    this.#isLeaving = true;
+    try {
+      this.know(new Map(), this.#nodeId);
+      // A task that is in no network is in all of them.
+      await this.#joining.add('' as TaskId, []);
+      await this.#options.hold.giveBack();
+    } finally {
+      this.#isLeaving = false;
+    }
   }
 
   async release(taskId: TaskId): Promise<void> {
@@ -246,11 +252,11 @@ export class NodeNetworks {
     let restMs = PAUSE_MS;
     try {
       const known = await this.#makeKnown();
-      const { leftOut } = kernel;
+      const { leftOut, whyLeftOut: cause } = kernel;
+      const why = new Unavailable('network-not-as-planned', { cause });
       if (leftOut.size > 0 && leftOut !== this.#leftOut)
-        log.warn({ namespaces: [...leftOut] }, 'tasks stand in the way of their own networks');
+        log.warn({ namespaces: [...leftOut], error: why.message }, 'tasks are left out of their networks');
       this.#leftOut = leftOut;
-      const why = new Unavailable('network-not-as-planned');
       this.#joining.refuse(({ taskId }) => leftOut.has(namespaceOf(owner, taskId)), why);
       const joined = this.#joining.takeJoined(waiting, known);
       this.#news.noteHeld(told);
@@ -281,7 +287,7 @@ export class NodeNetworks {
     await this.#restore();
     const tunnels = await tunnelKeys?.turn(ownKeysIn(this.#facts.values(), this.#nodeId));
     const known = await this.#withPorts(this.#knowledge(tunnels));
-    this.#hasAny ||= hasNetworks(known) || keeper.isThere || (await kernel.hasSandboxes());
+    this.#hasAny ||= hasNetworks(known) || keeper.isThere || hold.forwardsForUs || (await kernel.hasSandboxes());
     if (!this.#hasAny) return known;
     if (!hasNetworks(known) && !(await hold.isOurs())) {
       // Another daemon came while this one was away and had nothing there.
@@ -325,7 +331,7 @@ export class NodeNetworks {
 
   async #apply(known: KnownNetworks): Promise<void> {
     const { hold, kernel, reached, watch } = this.#options;
-    const plan = planNode({ ...known, reached: reached(), closedLinks: hold.closedLinks });
+    const plan = planNode({ ...known, reached: reached(), closedLinks: this.#isLeaving ? [] : hold.closedLinks });
     if (hasNetworks(known)) watch.expect(sharedPart(plan, known));
     else watch.close();
     await kernel.make(plan);
@@ -353,10 +359,12 @@ export class NodeNetworks {
 
   #wanted(): Wanted {
     const { publishAddresses: addresses } = this.#options;
-    return { facts: this.#facts, nodeId: this.#nodeId, ports: this.#ports.owners, addresses };
+    const { alone = [], networks = [] } = this.#made ?? {};
+    const isLinked = alone.length > 0 || networks.some(({ own }) => own.length > 0);
+    return { facts: this.#facts, nodeId: this.#nodeId, ports: this.#ports.owners, addresses, isLinked };
   }
 
-  /** Tasks run without names as well: where there is no keeper now, it is tried again with the next look. */
+  /** Tasks run without names as well: where there is no keeper now, it is tried again by itself. */
   async #keep(): Promise<void> {
     const { keeper, log } = this.#options;
     try {

@@ -109,7 +109,27 @@ test('such a task is shown on `bridge`, with the address that its hostname leads
   expect(await daemon.dockerOk(['network', 'inspect', '-f', members, 'bridge', 'none'])).toBe(
     `bridge:${address}/32\nnone:`,
   );
+});
+
+test('its link is mended, with that address, when it was broken while the daemon was away', async () => {
+  const id = await daemon.dockerOk(['ps', '-q', '-f', 'name=shown']);
+  const address = await daemon.dockerOk(['exec', id, 'hostname', '-i']);
+  await daemon.kill();
+  const [, link = ''] = / dev (\S+)/.exec(await onMachine(['ip', 'route', 'show', address])) ?? [];
+  await onMachine(['ip', 'link', 'delete', link]);
+  await daemon.launch();
+  const ping = ['exec', id, 'ping', '-c1', '-W1', '-I', address, OUTSIDER];
+  await until('it reaches the outside', async () => (await daemon.docker(ping)).status === 0);
   await remove('shown');
+});
+
+test('a machine that forwards for us alone does so between none of its links, also when no network is left', async () => {
+  await until('no task is left', async () => (await daemon.dockerOk(['ps', '-aq'])) === '');
+  await daemon.stop();
+  await daemon.launch();
+  const rules = () => onMachine(['nft', 'list', 'ruleset']);
+  await until('the rules of networks are gone', async () => !(await rules()).includes('way_out'));
+  expect(await rules()).toMatch(/elements = { "eth0" }.*iifname @closed_links oifname @closed_links drop/s);
 });
 
 test('a port of the node alone leads to its task, which sees who asks, and needs no network for it', async () => {

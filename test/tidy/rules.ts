@@ -6,7 +6,7 @@ export const allowedImports: Readonly<Record<string, readonly string[]>> = {
   store: ['base', 'model'],
   control: ['base', 'model', 'store'],
   stack: ['base', 'model'],
-  network: ['base', 'model'],
+  network: ['base', 'model', 'files'],
   rpc: ['base', 'model'],
   files: [],
   engine: ['base', 'model', 'files'],

@@ -24,7 +24,12 @@ export function taskNamespaces({ engine, configNetworks, ...options }: TaskNames
     const tasks = await listTasks();
     const promised = await addressesOfTasks(engine);
     if (tasks.length === 0) return { alone: new Map(), hostPorts: new Map(), promised };
-    const alone = aloneTasks(await kernel.readMachine(), tasks);
+    const there = new Set(tasks);
+    // A link may have been broken meanwhile, and a task may have one before it has a container.
+    const alone = new Map([
+      ...[...promised].filter(([id]) => there.has(id)),
+      ...aloneTasks(await kernel.readMachine(), tasks),
+    ]);
     return { alone, hostPorts: await portsOfTasks(engine, portsOf), promised };
   };
   const { networks, nameServer, kernel, run, list } = openNetworks({ ...options, left });

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { type Clock, messageOf, Unavailable } from '../../base/index.ts';
+import { type Cancel, type Clock, messageOf, Unavailable } from '../../base/index.ts';
 import type { NetworkFact, NodeId } from '../../model/index.ts';
 import type { Relay } from '../ports/ways.ts';
 import { endKeepers } from './end-keepers.ts';
@@ -10,6 +10,8 @@ import { startKeeper, untilReady } from './program.ts';
 
 /** Between two starts, ms: one that crashes again and again must not take a processor. */
 const PAUSE_MS = 1_000;
+/** What fails is tried again after that pause, and after twice as long each time up to this, ms. */
+const LONGEST_RETRY_MS = 30_000;
 
 /** What a keeper is to go by. */
 export interface Wanted {
@@ -20,6 +22,8 @@ export interface Wanted {
   readonly ports: ReadonlyMap<string, unknown>;
   /** At which they are published; none: all. */
   readonly addresses: readonly string[];
+  /** Whether the machine has a link on which it is asked for names; it has unless told. */
+  readonly isLinked?: boolean;
   /** Only where the kernel does not lead them: such a node has no names to answer for either. */
   readonly relay?: Relay;
 }
@@ -45,6 +49,8 @@ export class NodeKeeper {
   /** Over which the keeper was told that its address is there. */
   #holding: KeeperLink | undefined;
   #startedAt = Number.NEGATIVE_INFINITY;
+  #failures = 0;
+  #cancelRetry: Cancel | undefined;
   /** One thing after the other. */
   #last: Promise<unknown> = Promise.resolve();
 
@@ -57,10 +63,21 @@ export class NodeKeeper {
     return existsSync(this.#options.path);
   }
 
-  /** Resolves when the keeper goes by this. Compares all facts with those of before, and tells it those that differ. */
-  keep(wanted: Wanted): Promise<void> {
+  /**
+   * Resolves when the keeper goes by this. Compares all facts with those of before, and tells it those that differ. Where it rejects it is tried
+   * again until `close`.
+   */
+  async keep(wanted: Wanted): Promise<void> {
     this.#wanted = wanted;
-    return this.#inTurn(() => this.#keep());
+    try {
+      await this.#inTurn(() => this.#keep());
+      this.#failures = 0;
+    } catch (error) {
+      this.#cancelRetry?.();
+      const restMs = Math.min(LONGEST_RETRY_MS, PAUSE_MS * 2 ** this.#failures++);
+      if (this.#wanted !== undefined) this.#cancelRetry = this.#options.clock.after(restMs, () => this.#keepAgain());
+      throw error;
+    }
   }
 
   /** As `keep`, but for names only what is known of them: their address may not be there yet. Gives the ports that programs have. */
@@ -82,6 +99,7 @@ export class NodeKeeper {
   /** Leaves it alone, as it is. */
   close(): void {
     this.#wanted = undefined;
+    this.#cancelRetry?.();
     const link = this.#link;
     this.#link = undefined;
     link?.close();
@@ -96,6 +114,7 @@ export class NodeKeeper {
   async #keep(): Promise<void> {
     const link = (await this.#tell())?.link;
     if (link === undefined || link === this.#holding || this.#wanted?.relay !== undefined) return;
+    if (this.#wanted?.isLinked === false) return;
     await link.ask({ kind: 'hold' });
     this.#holding = link;
   }
@@ -172,8 +191,13 @@ export class NodeKeeper {
     if (link !== this.#link) return;
     this.#link = undefined;
     if (this.#wanted === undefined) return;
+    this.#options.log.warn({}, 'keeper of the node ended');
+    this.#keepAgain();
+  }
+
+  #keepAgain(): void {
+    if (this.#wanted === undefined) return;
     const { log } = this.#options;
-    log.warn({}, 'keeper of the node ended');
     this.keep(this.#wanted).catch((error: unknown) => log.warn({ error: messageOf(error) }, 'keeper of the node'));
   }
 }

@@ -40,6 +40,8 @@ export class NetworkKernel {
   #doubted: ReadonlySet<string> | 'all' = new Set();
   #linksUp: Promise<void> = Promise.resolve();
   #leftOut: ReadonlySet<string> = new Set();
+  /** What failed last before a task was left out, if anything did. */
+  whyLeftOut: unknown;
   /** By family and namespace: the rules that were given last, and how nft lists them; unknown until the first look after that. */
   readonly #rules = new Map<string, { readonly rules: RuleSet; listing?: string }>();
 
@@ -80,6 +82,7 @@ export class NetworkKernel {
       const { unread } = looked.value;
       if (round >= ROUNDS_FOR_ALL) {
         const unsettled = unread.union(new Set(unsettledTasks(plan, state, this.#options.isSandbox)));
+        if (unsettled.size > 0) this.whyLeftOut = failure;
         this.#leftOut = this.#leftOut.union(unsettled);
         [plan, state] = [without(plan, unsettled), without(state, unsettled)];
       }

@@ -1,4 +1,4 @@
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -12,11 +12,16 @@ afterAll(() => rm(directory, { recursive: true }));
 
 /** A machine that forwards, or does not, and what others have there. */
 async function setUp(forwarding: '0' | '1', others = '') {
-  const name = `ruche-test-${process.pid}`;
   const forwardingPath = join(directory, 'ip_forward');
   await writeFile(forwardingPath, `${forwarding}\n`);
   const hold = (owner = 'ruche') =>
-    new MachineHold({ name, owner, forwardingPath, notePath: join(directory, 'note'), run: async () => others });
+    new MachineHold({
+      lockPath: directory,
+      owner,
+      forwardingPath,
+      notePath: join(directory, 'note'),
+      run: async () => others,
+    });
   return { hold, forwardingPath };
 }
 
@@ -60,4 +65,15 @@ test.each([
   const back = hold('ruche-1a2b');
   expect(await back.isOurs()).toBe(true);
   back.release();
+});
+
+test('a machine is not taken as long as it can not be noted between which links it passed nothing on', async () => {
+  const one = (await setUp('0')).hold();
+  // In the way of the note's draft, as a full disk would be.
+  await mkdir(join(directory, '.note.new'));
+  for (const _try of [1, 2]) await expect(one.isOurs()).rejects.toMatchObject({ code: 'network-not-as-planned' });
+  await rm(join(directory, '.note.new'), { recursive: true });
+  expect([await one.isOurs(), one.forwardsForUs]).toEqual([true, true]);
+  await one.giveBack();
+  one.release();
 });

@@ -1,13 +1,13 @@
-import { once } from 'node:events';
-import { access, readFile, rm, writeFile } from 'node:fs/promises';
-import { createServer, type Server } from 'node:net';
+import { closeSync, existsSync, openSync } from 'node:fs';
+import { readFile, rm, writeFile } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import { Unavailable } from '../../base/index.ts';
+import { replaceFile, tryLock } from '../../files/index.ts';
 import { isOwnNamespace, LINK_PREFIX } from '../plan/names.ts';
 import type { RunOnText } from './kernel.ts';
 
-/** Abstract, so that there is one in each network namespace, and none after the end of the process that has it. */
-const NAME = 'ruche-networks';
+/** Locked, never read: each network namespace has this file, nobody but root can open it, and nothing is left behind. */
+const LOCK = '/proc/sys/net/ipv4/tcp_fastopen_key';
 const FORWARDING = '/proc/sys/net/ipv4/ip_forward';
 
 export interface MachineHoldOptions {
@@ -20,7 +20,7 @@ export interface MachineHoldOptions {
    */
   readonly notePath: string;
   /** Instead of that of all daemons. */
-  readonly name?: string;
+  readonly lockPath?: string;
   /** Instead of the machine's switch. */
   readonly forwardingPath?: string;
 }
@@ -32,7 +32,8 @@ export interface MachineHoldOptions {
 export class MachineHold {
   readonly #options: MachineHoldOptions;
   readonly #forwardingPath: string;
-  #holder: Server | undefined;
+  /** The descriptor with the lock. */
+  #holder: number | undefined;
   #taking: Promise<void> | undefined;
   /** Links between which the machine passed nothing on when it was taken. */
   closedLinks: readonly string[] = [];
@@ -42,7 +43,12 @@ export class MachineHold {
     this.#forwardingPath = options.forwardingPath ?? FORWARDING;
   }
 
-  /** To be called before anything is changed. Rejects with `networks-of-another-daemon`. */
+  /** Whether the machine passed nothing on until this daemon, or an earlier one in its place, needed it to. */
+  get forwardsForUs(): boolean {
+    return existsSync(this.#options.notePath);
+  }
+
+  /** To be called before anything is changed. Rejects with `networks-of-another-daemon`, or `network-not-as-planned`. */
   take(): Promise<void> {
     this.#taking ??= this.#take().finally(() => {
       this.#taking = undefined;
@@ -63,19 +69,14 @@ export class MachineHold {
 
   async #take(): Promise<void> {
     if (this.#holder !== undefined) return;
-    const holder = createServer((connection) => connection.destroy());
+    const holder = openSync(this.#options.lockPath ?? LOCK, 'r');
     try {
-      await once(holder.listen(`\0${this.#options.name ?? NAME}`), 'listening');
-    } catch (cause) {
-      throw new Unavailable('networks-of-another-daemon', { cause });
-    }
-    holder.unref();
-    try {
+      if (!(await tryLock(holder))) throw new Unavailable('networks-of-another-daemon');
       await this.#refuseLinksOfOthers();
       await this.#noteClosedLinks();
-    } catch (error) {
-      holder.close();
-      throw error;
+    } catch (cause) {
+      closeSync(holder);
+      throw cause instanceof Unavailable ? cause : new Unavailable('network-not-as-planned', { cause });
     }
     this.#holder = holder;
   }
@@ -92,25 +93,21 @@ export class MachineHold {
   async #noteClosedLinks(): Promise<void> {
     const { notePath } = this.#options;
     if ((await readFile(this.#forwardingPath, 'latin1')).trim() === '0')
-      await writeFile(notePath, linksOfMachine().join('\n'));
+      await replaceFile(notePath, linksOfMachine().join('\n'));
     this.closedLinks = (await ifThere(notePath)).split('\n').filter((name) => name !== '');
   }
 
   /** For the next process. */
   release(): void {
-    this.#holder?.close();
+    if (this.#holder !== undefined) closeSync(this.#holder);
     this.#holder = undefined;
   }
 
   /** To be called when nothing of ours is left. */
   async giveBack(): Promise<void> {
     const { notePath } = this.#options;
-    const wasOff = await access(notePath).then(
-      () => true,
-      () => false,
-    );
     this.closedLinks = [];
-    if (!wasOff) return;
+    if (!this.forwardsForUs) return;
     if (!(await this.#doOthersForward())) await writeFile(this.#forwardingPath, '0');
     await rm(notePath);
   }

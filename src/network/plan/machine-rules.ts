@@ -9,6 +9,9 @@ import { endsOf, NAME_SERVER } from './uplink.ts';
 /** Where this machine listens for questions: port 53 may be another program's on all addresses. */
 export const NAMES_PORT = 10_053;
 
+/** The machine passes packets on for its networks alone. */
+const NOT_BETWEEN_NEIGHBOURS = 'iifname @closed_links oifname @closed_links drop';
+
 /**
  * The rules of the machine's own namespace: packets of the networks come from members alone, who leaves a network does so under the machine's
  * address, and nobody outside begins a connection into one but through published ports.
@@ -43,13 +46,7 @@ export function machineRules({
       ],
       ['subnets', set('ipv4_addr; flags interval', subnets)],
       ['encrypted', set('ipv4_addr; flags interval', encrypted.filter(isIpv4))],
-      [
-        'closed_links',
-        set(
-          'ifname',
-          closedLinks.map((name) => `"${name}"`),
-        ),
-      ],
+      ['closed_links', linkSet(closedLinks)],
       ['askers', set(`ipv4_addr; flags dynamic, timeout; timeout 10s; size ${ALONE_ADDRESSES}`, [])],
       ['published', set('inet_proto . inet_service', published)],
       ['host_ports', map('inet_proto . inet_service : verdict', toHostPorts)],
@@ -76,8 +73,7 @@ export function machineRules({
           'jump never_in_the_clear',
           // Whoever may begin a connection may go on with it: most packets meet nothing below.
           'ct state established accept',
-          // The machine passes packets on for its networks, not between its neighbours.
-          'iifname @closed_links oifname @closed_links drop',
+          NOT_BETWEEN_NEIGHBOURS,
           'ct status dnat accept',
           // Containers leave under the machine's address: other nodes would take their datagrams for packets of any network.
           `iifname "${LINK_PREFIX}*" ${port} drop`,
@@ -116,6 +112,19 @@ export function machineRules({
       ...hostPorts.map((port) => [chainOf(port), hostPortRules(port)] as const),
     ]),
   };
+}
+
+/** What is left of them while there is no network, and the machine still forwards because there was one. */
+export function restingRules(closedLinks: readonly string[]): RuleSet {
+  return {
+    family: 'inet',
+    sets: new Map([['closed_links', linkSet(closedLinks)]]),
+    chains: new Map([['way_in', ['type filter hook forward priority filter - 1;', NOT_BETWEEN_NEIGHBOURS]]]),
+  };
+}
+
+function linkSet(names: readonly string[]): NftSet {
+  return { kind: 'set', type: 'ifname', elements: names.map((name) => `"${name}"`) };
 }
 
 /** Tasks that are in no network pass no sandbox: what its bridge sees to, the machine does. */

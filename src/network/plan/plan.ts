@@ -3,7 +3,7 @@ import { clientRules } from './balance.ts';
 import { frameRules } from './frames.ts';
 import type { Item } from './items.ts';
 import { hasNetworks, type KnownNetwork, type KnownNetworks } from './known.ts';
-import { machineRules } from './machine-rules.ts';
+import { machineRules, restingRules } from './machine-rules.ts';
 import { meshRules } from './mesh.ts';
 import { MACHINE, sandboxOf } from './names.ts';
 import type { RuleSet } from './rules.ts';
@@ -28,7 +28,9 @@ export function planNode(known: KnownNetworks): NodePlan {
     if (found === undefined) plan.set(namespace, [...items]);
     else found.push(...items);
   };
+  const { closedLinks = [] } = known;
   if (hasNetworks(known)) add(MACHINE, [...machineSettings, tableItem(machineRules(known))]);
+  else if (closedLinks.length > 0) add(MACHINE, [tableItem(restingRules(closedLinks))]);
   for (const network of [...known.networks].sort(byId)) {
     // Without an address of its own the node can be no gateway yet.
     if (network.own.length === 0) continue;
