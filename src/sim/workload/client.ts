@@ -55,7 +55,7 @@ export class Client {
     });
   }
 
-  /** The manager is gone: nobody will ever answer what is under way. */
+  /** The manager is gone: nobody will ever answer what is under way. Not while it stops, for it may answer until its end. */
   serverLost(manager: Manager): void {
     const lost = [...this.#underWay].filter(([, server]) => server === manager);
     if (lost.length > 0) this.#options.count('answer lost');

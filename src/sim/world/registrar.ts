@@ -52,7 +52,8 @@ export class Registrar {
     const birth = manager.update((view, now) => {
       host.runs = versionOfJoiner(view, host);
       return {
-        preconditions: [],
+        // An earlier try may have come through unanswered, and people may have changed the node since.
+        preconditions: [{ kind: 'absent', table: 'node', id: host.nodeId }],
         changes: [{ kind: 'put', table: 'node', object: nodeOf(host, now), newVersion: true }],
       };
     });

@@ -246,7 +246,6 @@ export class World {
       then();
       return;
     }
-    if (daemon.manager !== undefined) this.client.serverLost(daemon.manager);
     daemon.process.receive(daemon.stop()).then(
       () => {
         // It may have been killed, or started anew, meanwhile.
