@@ -69,8 +69,8 @@ function firstAct(replicas: number) {
 
 test('an act that decides much lets others have their turn between its loops', () => {
   expect(firstAct(1)).toEqual({ steps: 0, changes: 1 });
-  const { steps, changes } = firstAct(300);
-  expect(changes).toBe(300);
+  const { steps, changes } = firstAct(200);
+  expect(changes).toBe(200);
   expect(steps).toBeGreaterThanOrEqual(3);
 });
 

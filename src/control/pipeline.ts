@@ -11,7 +11,7 @@ import { earliest, QUARANTINE_MS } from './worklist.ts';
 /** Steps of a beginning, of all loops together, that one act takes: 2 to 5 ms (bench `control`). */
 const STEPS_PER_ACT = 24;
 
-/** Objects that a loop has looked at or changed when its part of an act is a step of its own: 500 changes take one loop 2 to 5 ms. */
+/** Objects that a loop has looked at or changed when its part of an act is a step of its own: 200 changes take one loop 1 to 4 ms. */
 const LARGE_PART = 100;
 
 /**

@@ -4,7 +4,7 @@ import { Deadlines } from './deadlines.ts';
 import { type LoopContext, MAX_OBJECTS_PER_ACT } from './loop.ts';
 
 /** Changes that one loop decides in one act; the rest waits for the next. Keeps an act of the pipeline below 20 ms (bench `control`). */
-export const MAX_CHANGES_PER_ACT = 500;
+export const MAX_CHANGES_PER_ACT = 200;
 
 /** How long an object rests after deciding about it threw, ms: rare enough to keep the log quiet, soon enough for a person to see the mend. */
 export const QUARANTINE_MS = 30_000;

@@ -6,44 +6,34 @@ interface Write {
 }
 
 /**
- * Tasks that an overlay wrote and did not remove, by what a view is asked for. They are put in order when somebody asks first: most
- * acts only place tasks, and nobody asks.
+ * Tasks that an overlay wrote and did not remove, by what a view is asked for. They are put in each order when somebody asks for it: most
+ * acts ask for one, or none.
  */
 export class WrittenTasks {
-  readonly #byService = new TaskIndex((task) => task.ServiceID);
-  readonly #bySlot = new TaskIndex((task) => slotKey(task.ServiceID, task.Slot));
-  readonly #byNode = new TaskIndex((task) => task.NodeID);
-  readonly #byPredecessor = new TaskIndex((task) => task.Internal.StartAfter);
-  #writes: Write[] = [];
+  readonly #writes: Write[] = [];
+  readonly #byService = new TaskIndex(this.#writes, (task) => task.ServiceID);
+  readonly #bySlot = new TaskIndex(this.#writes, (task) => slotKey(task.ServiceID, task.Slot));
+  readonly #byNode = new TaskIndex(this.#writes, (task) => task.NodeID);
+  readonly #byPredecessor = new TaskIndex(this.#writes, (task) => task.Internal.StartAfter);
 
   note(write: Write): void {
     this.#writes.push(write);
   }
 
   ofService(id: ServiceId): Iterable<Task> {
-    return this.#from(this.#byService, id);
+    return this.#byService.of(id);
   }
 
   ofSlot(id: ServiceId, slot: number): Iterable<Task> {
-    return this.#from(this.#bySlot, slotKey(id, slot));
+    return this.#bySlot.of(slotKey(id, slot));
   }
 
   ofNode(id: NodeId): Iterable<Task> {
-    return this.#from(this.#byNode, id);
+    return this.#byNode.of(id);
   }
 
   waitingFor(id: TaskId): Iterable<Task> {
-    return this.#from(this.#byPredecessor, id);
-  }
-
-  #from(index: TaskIndex, key: string): Iterable<Task> {
-    for (const { before, after } of this.#writes)
-      for (const one of [this.#byService, this.#bySlot, this.#byNode, this.#byPredecessor]) {
-        if (before !== undefined) one.remove(before);
-        if (after !== undefined) one.add(after);
-      }
-    if (this.#writes.length > 0) this.#writes = [];
-    return index.of(key);
+    return this.#byPredecessor.of(id);
   }
 }
 
@@ -53,16 +43,25 @@ const slotKey = (id: ServiceId, slot: number) => `${id}.${slot}`;
 class TaskIndex {
   readonly #keyOf: (task: Task) => string | undefined;
   readonly #tasks = new Map<string, Map<TaskId, Task>>();
+  /** It grows; up to `#taken` it is in order here. */
+  readonly #writes: readonly Write[];
+  #taken = 0;
 
-  constructor(keyOf: (task: Task) => string | undefined) {
+  constructor(writes: readonly Write[], keyOf: (task: Task) => string | undefined) {
+    this.#writes = writes;
     this.#keyOf = keyOf;
   }
 
   of(key: string): Iterable<Task> {
+    for (; this.#taken < this.#writes.length; this.#taken++) {
+      const { before, after } = this.#writes[this.#taken] ?? {};
+      if (before !== undefined) this.#remove(before);
+      if (after !== undefined) this.#add(after);
+    }
     return this.#tasks.get(key)?.values() ?? [];
   }
 
-  add(task: Task): void {
+  #add(task: Task): void {
     const key = this.#keyOf(task);
     if (key === undefined) return;
     let tasks = this.#tasks.get(key);
@@ -73,7 +72,7 @@ class TaskIndex {
     tasks.set(task.ID, task);
   }
 
-  remove(task: Task): void {
+  #remove(task: Task): void {
     const key = this.#keyOf(task);
     if (key !== undefined) this.#tasks.get(key)?.delete(task.ID);
   }

@@ -26,8 +26,8 @@ const REFUSED_REST_MS = 1_000;
 const MAX_IDLE_ACTS = 1_000;
 const TASKS_AN_IDLE_ACT = 250;
 
-/** Changes whose encoding is a step of its own, after the act that decided them: 200 take 1 to 2 ms. */
-const LARGE_CHANGES = 200;
+/** Changes whose encoding is a step of its own, after the act that decided them: a hundred take 1 ms. */
+const LARGE_CHANGES = 100;
 
 /** Longest sleep, ms: store time may run faster than the clock while it slews, so a deadline is looked at again. */
 const LONGEST_SLEEP_MS = 60_000;
@@ -288,7 +288,7 @@ function isForGood(reason: unknown): boolean {
 function isLarge(transactions: readonly Transaction[]): boolean {
   let changes = 0;
   for (const transaction of transactions) changes += sizeOf(transaction);
-  return changes > LARGE_CHANGES;
+  return changes >= LARGE_CHANGES;
 }
 
 function isApplied(result: PromiseSettledResult<Outcome> | undefined): boolean {

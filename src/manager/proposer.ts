@@ -30,8 +30,8 @@ export const MAX_LANE_BYTES = 32_000_000;
  */
 export const MAX_REQUEST_BYTES = MAX_TRANSACTION_BYTES - 100_000;
 
-/** Changes of one entry: decoding and applying 500 takes 5 ms (bench `store`), and nothing else runs meanwhile. */
-export const MAX_ENTRY_CHANGES = 500;
+/** Changes of one entry: to apply as many and tell loops and sessions takes 5 ms (bench `agents`), and nothing else runs meanwhile. */
+export const MAX_ENTRY_CHANGES = 256;
 
 /** How long an entry may take to commit, ms, before its proposers are told that its outcome is unknown. Swarm's limit of an action. */
 export const PROPOSE_TIMEOUT_MS = 20_000;

@@ -201,5 +201,5 @@ export class MemoryLog implements ManagerLog {
 
 /** Lets everything that waits in this and some following turns of the event loop happen. Moves no clock. */
 export async function settle(turns = 5): Promise<void> {
-  for (let turn = 0; turn < turns; turn++) await new Promise<void>((resolve) => setImmediate(resolve));
+  for (let turn = 0; turn < turns; turn++) await nextTurn();
 }

@@ -9,8 +9,8 @@ import { PieceReader, PieceSource } from './pieces.ts';
 /** Between two words to the log, ms: it takes a store that says nothing for 5 s for stuck. */
 const PULSE_MS = 1_000;
 
-/** Bytes of entries applied between two turns of the event loop: about 10 ms. */
-const SLICE_BYTES = 250_000;
+/** Bytes of entries applied between two turns of the event loop: some eighty tasks, 2 ms. */
+const SLICE_BYTES = 32_000;
 
 /** Applied, and not told yet: a word for each entry would wake the log's thread for nothing. */
 const UNTOLD_BYTES = 256 * 1024;
