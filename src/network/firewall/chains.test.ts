@@ -5,7 +5,7 @@ const chain = (table: string, name: string, more: object = { hook: 'forward', ty
   chain: { family: table.split(' ')[0], table: table.split(' ')[1], name, ...more },
 });
 
-test('every chain of others that can drop what is passed on counts', () => {
+test('every chain of others that can drop what is taken or passed on counts', () => {
   const nftables = [
     { metainfo: { version: '1.0.6' } },
     chain('ip filter', 'FORWARD'),
@@ -16,7 +16,11 @@ test('every chain of others that can drop what is passed on counts', () => {
     chain('inet ruche_networks', 'way_in'),
     chain('inet ruche-user', 'asked'),
   ];
-  expect(chainsOfOthers(JSON.stringify({ nftables }))).toEqual(['ip filter FORWARD', 'inet firewalld filter_FORWARD']);
+  expect(chainsOfOthers(JSON.stringify({ nftables }))).toEqual([
+    'ip filter FORWARD',
+    'ip filter INPUT',
+    'inet firewalld filter_FORWARD',
+  ]);
 });
 
 const listed = (chain: string, ...rules: readonly string[]) =>

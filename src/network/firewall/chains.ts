@@ -1,5 +1,6 @@
 import { LINK_PREFIX } from '../plan/names.ts';
 import { tableOf } from '../plan/rules.ts';
+import { NAME_SERVER } from '../plan/uplink.ts';
 import { refusesAll, type Wording } from './refusal.ts';
 
 /** The chain of people who run the machine, and its table: made once, and never changed by us. */
@@ -38,13 +39,18 @@ interface Listed {
   };
 }
 
-/** Chains of others through which every packet goes that the machine passes on: each of them can drop what all others let through. */
+/** Chains of others through which every packet goes that the machine takes or passes on: each of them can drop what all others let through. */
 export function chainsOfOthers(json: string): readonly string[] {
   // What nft says of itself.
   const { nftables } = JSON.parse(json) as { readonly nftables: readonly Listed[] };
   const ours = [tableOf('inet'), USER_TABLE];
   return nftables.flatMap(({ chain }) => {
-    if (chain?.hook !== 'forward' || chain.type !== 'filter' || !['ip', 'inet'].includes(chain.family)) return [];
+    if (
+      chain?.type !== 'filter' ||
+      !['forward', 'input'].includes(chain.hook ?? '') ||
+      !['ip', 'inet'].includes(chain.family)
+    )
+      return [];
     const table = `${chain.family} ${chain.table}`;
     return ours.includes(table) ? [] : [`${table} ${chain.name}`];
   });
@@ -77,6 +83,7 @@ export function ledTo(chain: string, listing: string): string | undefined {
  * purpose, ahead of what it does with the rest.
  */
 export function passing(chain: string, listing: string, ledListing = ''): readonly string[] {
+  const ways = /^\s+type filter hook input /m.test(listing) ? TO_NAMES : THROUGH;
   const rules = rulesOf(listing);
   const [others, ours] = [rules.filter((rule) => !isOurs(rule)), rules.filter(isOurs)];
   const last = others.at(-1);
@@ -84,13 +91,10 @@ export function passing(chain: string, listing: string, ledListing = ''): readon
   const catchAll = last !== undefined && refusesAll(last.text, led, wording) ? last : undefined;
   const next = chain.startsWith(ZONED) ? others[0] : catchAll;
   const end = next === undefined ? rules.length : rules.indexOf(next);
-  const inPlace = rules.slice(0, end).slice(-WAYS.length).filter(isOurs);
-  if (ours.length === WAYS.length && inPlace.length === WAYS.length) return [];
+  const inPlace = rules.slice(0, end).slice(-ways.length).filter(isOurs);
+  if (ours.length === ways.length && inPlace.length === ways.length) return [];
   const place = next === undefined ? `add rule ${chain}` : `insert rule ${chain} handle ${next.handle}`;
-  return [
-    ...notPassing(chain, listing),
-    ...WAYS.map((way) => `${place} ${way} "${LINK_PREFIX}*" counter accept ${MARK}`),
-  ];
+  return [...notPassing(chain, listing), ...ways.map((way) => `${place} ${way} counter accept ${MARK}`)];
 }
 
 /** The lines that take these away. */
@@ -100,7 +104,9 @@ export function notPassing(chain: string, listing: string): readonly string[] {
     .map(({ handle }) => `delete rule ${chain} handle ${handle}`);
 }
 
-const WAYS = ['iifname', 'oifname'];
+const THROUGH = ['iifname', 'oifname'].map((way) => `${way} "${LINK_PREFIX}*"`);
+/** Of the machine itself tasks need its name server alone; our own rules let nothing but questions go there. */
+const TO_NAMES = [`iifname "${LINK_PREFIX}*" ip daddr ${NAME_SERVER}`];
 
 interface ListedRule {
   readonly text: string;

@@ -42,3 +42,12 @@ test('a last chain that also lets something pass refuses on purpose', () => {
   const allowed = ['FORWARD -j users', 'users -s 192.0.2.7/32 -j RETURN', 'users -j DROP'];
   expect(legacyPassing(listed(...allowed))).toEqual(inserted(2));
 });
+
+test('a machine that lets nobody in lets its tasks ask for names', () => {
+  const rule = '-d 169.254.255.53/32 -i ruche.+ -j ACCEPT';
+  const closed = '-P INPUT DROP\n-A INPUT -i lo -j ACCEPT\n';
+  expect(legacyPassing(closed)).toContain(`-I INPUT 2 ${rule}`);
+  const open = `${closed}-A INPUT ${rule}\n`;
+  expect(legacyPassing(open).join()).not.toContain('INPUT');
+  expect(legacyNotPassing(open)).toEqual([`-D INPUT ${rule}`]);
+});

@@ -1,7 +1,12 @@
 import { LINK_PREFIX } from '../plan/names.ts';
+import { NAME_SERVER } from '../plan/uplink.ts';
 import { refusesAll, type Wording } from './refusal.ts';
 
-const OURS = ['-i', '-o'].map((way) => `${way} ${LINK_PREFIX}+ -j ACCEPT`);
+/** By chain, as `iptables -S` prints them. */
+const OURS = Object.entries({
+  FORWARD: ['-i', '-o'].map((way) => `${way} ${LINK_PREFIX}+ -j ACCEPT`),
+  INPUT: [`-d ${NAME_SERVER}/32 -i ${LINK_PREFIX}+ -j ACCEPT`],
+});
 
 const COMMENT = String.raw`(?:-m comment --comment (?:"(?:\\.|[^"\\])*"|\S+) )?`;
 const REFUSAL = String.raw`-j (?:DROP|REJECT(?: --reject-with \S+)?)$`;
@@ -16,21 +21,28 @@ const wording: Wording = {
  * of the chain but for a last one that refuses everything.
  */
 export function legacyPassing(listing: string): readonly string[] {
-  const rules = rulesOf(listing, 'FORWARD');
-  const others = rules.filter((rule) => !OURS.includes(rule));
-  const last = others.at(-1) ?? '';
-  const led = rulesOf(listing, wording.lead.exec(last)?.[1]);
-  const place = refusesAll(last, led, wording) ? others.length - 1 : others.length;
-  const wanted = others.toSpliced(place, 0, ...OURS);
-  if (rules.join('\n') === wanted.join('\n')) return [];
-  return [...legacyNotPassing(listing), ...OURS.map((rule, at) => `-I FORWARD ${place + at + 1} ${rule}`)];
+  return OURS.flatMap(([chain, ours]) => {
+    const rules = rulesOf(listing, chain);
+    // Nobody keeps anything from this machine.
+    if (chain === 'INPUT' && rules.length === 0 && !listing.includes('-P INPUT DROP')) return [];
+    const others = rules.filter((rule) => !ours.includes(rule));
+    const last = others.at(-1) ?? '';
+    const led = rulesOf(listing, wording.lead.exec(last)?.[1]);
+    const place = refusesAll(last, led, wording) ? others.length - 1 : others.length;
+    if (rules.join('\n') === others.toSpliced(place, 0, ...ours).join('\n')) return [];
+    return [...removing(listing, chain, ours), ...ours.map((rule, at) => `-I ${chain} ${place + at + 1} ${rule}`)];
+  });
 }
 
 /** The lines that take these away. */
 export function legacyNotPassing(listing: string): readonly string[] {
-  return rulesOf(listing, 'FORWARD')
-    .filter((rule) => OURS.includes(rule))
-    .map((rule) => `-D FORWARD ${rule}`);
+  return OURS.flatMap(([chain, ours]) => removing(listing, chain, ours));
+}
+
+function removing(listing: string, chain: string, ours: readonly string[]): readonly string[] {
+  return rulesOf(listing, chain)
+    .filter((rule) => ours.includes(rule))
+    .map((rule) => `-D ${chain} ${rule}`);
 }
 
 function rulesOf(listing: string, chain: string | undefined): readonly string[] {
