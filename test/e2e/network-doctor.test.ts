@@ -91,6 +91,14 @@ test('finds nothing where all is well, or was mended', async () => {
   expect(await amiss()).toEqual({});
 });
 
+test('where echoes pass and TCP does not, it names the offload that does that', async () => {
+  // The protocol of the packet within: behind UDP, VXLAN, Ethernet and nine bytes of IP.
+  const rule = 'udp dport 4789 @th,312,8 6 drop';
+  await nodes.in(far, ['nft', `table inet sums { chain input { type filter hook input priority 0; ${rule}; }; }`]);
+  expect((await amiss())[other]?.mend).toContain('ethtool -K eth0 tx-checksum-ip-generic off');
+  await nodes.in(far, ['nft', 'delete table inet sums']);
+});
+
 test('tells what is amiss elsewhere from what is amiss here', async () => {
   const drop = [`nft 'add chain inet wall input ${hook('input')}'`, 'nft add rule inet wall input udp dport 4789 drop'];
   await nodes.in(far, ['sh', '-c', ['nft add table inet wall', ...drop].join(';')]);

@@ -1,4 +1,4 @@
-import { spawn } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 
 /** A neighbour in a data centre answers within 1 ms, one on another continent within 300. */
 const TIMEOUT_MS = 1_000;
@@ -21,10 +21,27 @@ export async function answersNames({ namespace, address }: Asked): Promise<boole
   return (await ask(namespace, `UDP4:${address}:53`, questionForRoot())) !== undefined;
 }
 
+/** Whether anything is answered to the first segment of a connection; a refusal is an answer. */
+export function answersTcp({ namespace, address }: Asked): Promise<boolean> {
+  const [program = '', ...args] = [
+    ...inside(namespace),
+    'socat',
+    '-u',
+    '/dev/null',
+    `TCP4:${address}:9,connect-timeout=${TIMEOUT_MS / 1_000}`,
+  ];
+  return new Promise((resolve) => {
+    execFile(program, args, (error, _said, complaint) => resolve(error === null || complaint.includes('refused')));
+  });
+}
+
+function inside(namespace: string | undefined): readonly string[] {
+  return namespace === undefined ? [] : ['nsenter', `--net=/run/netns/${namespace}`];
+}
+
 /** What comes back first. */
 function ask(namespace: string | undefined, socket: string, message: Buffer): Promise<Buffer | undefined> {
-  const inside = namespace === undefined ? [] : ['nsenter', `--net=/run/netns/${namespace}`];
-  const [program = '', ...args] = [...inside, 'socat', '-b65536', '-', socket];
+  const [program = '', ...args] = [...inside(namespace), 'socat', '-b65536', '-', socket];
   return new Promise((resolve, reject) => {
     const child = spawn(program, args, { stdio: ['pipe', 'pipe', 'ignore'] });
     const timer = setTimeout(() => child.kill('SIGKILL'), TIMEOUT_MS);

@@ -7,7 +7,7 @@ import { setTimeout } from 'node:timers/promises';
 import { followProgram } from '../kernel/follow.ts';
 import { tableOf } from '../plan/rules.ts';
 import { NAME_SERVER } from '../plan/uplink.ts';
-import { answersEcho, answersNames } from './echo.ts';
+import { answersEcho, answersNames, answersTcp } from './echo.ts';
 import { type Run, type SeenNetwork, seenNetworks } from './look.ts';
 import { blockedIn, noTracing, tracing } from './trace.ts';
 
@@ -109,11 +109,10 @@ async function reaches(run: Run, node: string, networks: readonly SeenNetwork[])
   const name = `node ${node}`;
   if (node.includes(':')) return { name, state: 'note', detail: 'not looked at: its address is one of IPv6' };
   const shared = networks.filter(({ others }) => others.has(node));
-  const answers = await Promise.all(
-    shared.flatMap(({ sandbox: namespace, others }) =>
-      (others.get(node) ?? []).slice(0, MOST_ADDRESSES).map((address) => answersEcho({ namespace, address })),
-    ),
+  const asked = shared.flatMap(({ sandbox: namespace, others }) =>
+    (others.get(node) ?? []).slice(0, MOST_ADDRESSES).map((address) => ({ namespace, address })),
   );
+  const answers = await Promise.all(asked.map((one) => answersEcho(one)));
   const bytes = Math.max(...shared.map((network) => network.bytes));
   const isNear = await answersEcho({ address: node });
   if (!answers.includes(true)) {
@@ -126,6 +125,13 @@ async function reaches(run: Run, node: string, networks: readonly SeenNetwork[])
         )
       : bad(name, 'does not answer', 'see whether it is up, and whether a firewall is between the nodes');
   }
+  // The kernel makes the checksums of echoes itself, and leaves those of TCP to the device.
+  if (!(await Promise.all(asked.filter((_, at) => answers[at]).map(answersTcp))).includes(true))
+    return bad(
+      name,
+      'answers echoes through a network, but not TCP: some devices, as those of VMware, spoil checksums within VXLAN',
+      `on both nodes: ethtool -K ${await deviceTo(run, node)} tx-checksum-ip-generic off`,
+    );
   if (!isNear || (await answersEcho({ address: node }, bytes))) return ok(name, 'answers, also through a network');
   const device = await deviceTo(run, node);
   return bad(
