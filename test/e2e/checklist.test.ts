@@ -37,10 +37,10 @@ test('a filter by name takes what begins with it; the CLI asks for one service a
 });
 
 test('a stack that is deployed again as it was keeps its tasks, and a changed one does not', async () => {
-  const deploy = (environment: readonly string[]) => {
+  const deploy = (environment: readonly string[], replicas = 2) => {
     const app = { image: 'busybox', command: ['sleep', '600'], stop_signal: 'KILL', environment, networks: ['a', 'b'] };
     // Its tasks wait for a node: these daemons share a machine, of which one alone can have networks.
-    const services = { app: { ...app, deploy: { replicas: 2, placement: { constraints: ['node.labels.a==b'] } } } };
+    const services = { app: { ...app, deploy: { replicas, placement: { constraints: ['node.labels.a==b'] } } } };
     const input = JSON.stringify({ version: '3.8', services, networks: { a: {}, b: {} } });
     return cluster.manager.dockerOk(['stack', 'deploy', '--resolve-image', 'never', '-c', '-', 'shop'], { input });
   };
@@ -52,9 +52,10 @@ test('a stack that is deployed again as it was keeps its tasks, and a changed on
   // The leader has seen the second deployment when it has acted on what came after it.
   await docker('service scale -d shop_app=3');
   await expect.poll(tasks).toHaveLength(3);
-  expect(await tasks()).toEqual(expect.arrayContaining(first));
-  await deploy(['A=2']);
-  await expect.poll(tasks).not.toEqual(expect.arrayContaining(first));
+  const all = await tasks();
+  expect(all).toEqual(expect.arrayContaining(first));
+  await deploy(['A=2'], 3);
+  await expect.poll(tasks).not.toEqual(all);
   await docker('stack rm shop');
 });
 

@@ -54,7 +54,10 @@ function peers(view: View, network: Network): Shown {
   for (const { ID, Description, Status, Internal } of view.list('node')) {
     const attachment = Internal.Attachments?.find(({ Network: id }) => id === network.ID);
     if (attachment === undefined || attachment.IdleSince !== undefined) continue;
-    Peers.push({ Name: Description?.Hostname ?? ID, IP: Status.Addr ?? '' });
+    Peers.push({
+      Name: Description?.Hostname ?? ID,
+      IP: Description?.Internal?.DataPath?.Address ?? Status.Addr ?? '',
+    });
   }
   return Peers.length === 0 ? {} : { Peers };
 }

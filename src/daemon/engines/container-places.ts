@@ -1,6 +1,6 @@
 import { readlink, stat } from 'node:fs/promises';
 import { pause } from '../../agent/index.ts';
-import { type Clock, messageOf } from '../../base/index.ts';
+import { type Clock, messageOf, Refusal } from '../../base/index.ts';
 import { type EngineConnection, jsonLines } from '../../engine/docker/index.ts';
 import type { Engine } from '../../engine/index.ts';
 import { askedByNode } from '../../model/index.ts';
@@ -150,11 +150,16 @@ export class ContainerPlaces {
   }
 
   async #lookAtAll(): Promise<boolean> {
-    const { list, networks, prefix } = this.#options;
+    const { list, log, networks, prefix } = this.#options;
     const ids = new Set(await this.#onAny(await networks()));
     for (const id of ids) this.#connected.add(id);
     for (const id of this.#containers.keys()) ids.add(id);
-    for (const id of ids) await this.#lookAt(id);
+    for (const id of ids)
+      await this.#lookAt(id).catch((error: unknown) => {
+        // One that is damaged must not hide those behind it.
+        if (!(error instanceof Refusal) || error.code !== 'engine-said-failed') throw error;
+        log.warn({ container: id, error: error.message }, 'container on a network not found');
+      });
     const known = new Set([...this.#containers.keys()].map((id) => this.#nameOf(id)));
     // Of containers that ended while nobody looked.
     for (const name of await list()) if (name.startsWith(prefix) && !known.has(name)) await this.#forgetName(name);
