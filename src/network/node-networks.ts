@@ -298,12 +298,23 @@ export class NodeNetworks {
     // First, so that as long as there may be one there are sandboxes by which the next daemon knows.
     if (!hasNetworks(known)) await Promise.all([keeper.end(), firewall.remove()]);
     const held = await this.#settle(known);
-    if (hasNetworks(known) && !this.#isClosed) {
-      this.#nextLook.plan(kernel.leftOut.size > 0);
-      void watch.attend();
-      await Promise.all([this.#keep(), firewall.open()]);
-    } else this.#nextLook.cancel();
+    if (!this.#hasRules(known) || this.#isClosed) {
+      this.#nextLook.cancel();
+      return held;
+    }
+    this.#nextLook.plan(kernel.leftOut.size > 0);
+    void watch.attend();
+    if (hasNetworks(known)) await Promise.all([this.#keep(), firewall.open()]);
     return held;
+  }
+
+  /** Also without networks, as long as the machine forwards because of them. */
+  #hasRules(known: KnownNetworks): boolean {
+    return hasNetworks(known) || this.#closedLinks.length > 0;
+  }
+
+  get #closedLinks(): readonly string[] {
+    return this.#isLeaving ? [] : this.#options.hold.closedLinks;
   }
 
   /** Tunnels that can't be made, for another program has their port, hold up encrypted networks alone. Gives what the kernel holds. */
@@ -330,9 +341,9 @@ export class NodeNetworks {
   }
 
   async #apply(known: KnownNetworks): Promise<void> {
-    const { hold, kernel, reached, watch } = this.#options;
-    const plan = planNode({ ...known, reached: reached(), closedLinks: this.#isLeaving ? [] : hold.closedLinks });
-    if (hasNetworks(known)) watch.expect(sharedPart(plan, known));
+    const { kernel, reached, watch } = this.#options;
+    const plan = planNode({ ...known, reached: reached(), closedLinks: this.#closedLinks });
+    if (this.#hasRules(known)) watch.expect(sharedPart(plan, known));
     else watch.close();
     await kernel.make(plan);
     await kernel.runAll(endedConnections(this.#made, known));

@@ -124,3 +124,33 @@ test('other ports of a node stay its own, and a port without tasks refuses at on
   await nodes.make(1);
   expect(await nodes.ask(nodes.wire, `tcp/${nodeAddress(1)}/8080`)).toMatch(/^task/);
 });
+
+test('datagrams that began before their port was published, or while it had no task, come to one', async () => {
+  const ask = () => nodes.askFromOnePort(nodes.wire, `${nodeAddress(1)}:5353`);
+  const known = knownOf(1, nodes);
+  await nodes.make(1, { ...known, networks: known.networks.map((network) => ({ ...network, published: [] })) });
+  expect(await ask()).toBe('');
+  await nodes.make(1, knownOf(1, nodes, []));
+  expect(await ask()).toBe('');
+  await nodes.make(1);
+  expect(await ask()).toMatch(/^task/);
+});
+
+test('datagrams to a port of the node follow it to its next task', async () => {
+  const ask = async (target: number) => {
+    const hostPorts = [{ protocol: 'udp', published: 514, address: '10.78.0.11', target }] as const;
+    await nodes.make(1, { ...knownOf(1, nodes), hostPorts });
+    return nodes.askFromOnePort(nodes.wire, `${nodeAddress(1)}:514`);
+  };
+  expect([await ask(54), await ask(53)]).toEqual(['', 'task1']);
+});
+
+test('a port that is published on loopback alone is closed to a neighbour, also to one who sends there', async () => {
+  await nodes.make(1, { ...knownOf(1, nodes), publishAddresses: ['127.0.0.1'] });
+  expect(await nodes.ask(nodes.machine(1), 'tcp/127.0.0.1/8080')).toMatch(/^task/);
+  expect(await nodes.ask(nodes.wire, `tcp/${nodeAddress(1)}/8080`)).toBe('refused');
+  const route = `sysctl -q net.ipv4.conf.all.route_localnet=1; ip route add 127.0.0.1 via ${nodeAddress(1)}`;
+  expect((await nodes.outside('sh', '-ec', route)).stderr).toBe('');
+  const { stderr } = await nodes.outside('socat', '-u', '/dev/null', 'TCP4:127.0.0.1:8080,connect-timeout=0.5');
+  expect(stderr).toContain('timed out');
+});

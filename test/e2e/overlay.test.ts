@@ -115,6 +115,20 @@ describe('the address of a service', () => {
     await nodes.make(1);
   });
 
+  test('answers datagrams again that began while it had no task', async () => {
+    const ask = () => nodes.askFromOnePort(nodes.namespace(1), '10.77.1.200:53');
+    await nodes.make(1, knownOf(1, nodes, []));
+    // As any other service of the network has it.
+    await nodes.inTask(
+      1,
+      'nft',
+      'table ip tracked { chain out { type filter hook output priority 0; ct state new; }; }',
+    );
+    expect(await ask()).toBe('');
+    await nodes.make(1);
+    expect(await ask()).toMatch(/^task/);
+  });
+
   test('leads to none that is taken out, and is refused at once when there is none', async () => {
     await nodes.make(1, knownOf(1, nodes, [2]));
     await expectAsPlanned(nodes, 1, knownOf(1, nodes, [2]));
@@ -183,27 +197,75 @@ test('who is no member sends nothing into a network', async () => {
   expect(await nodes.pings(2, '10.77.1.13')).toBe(true);
 });
 
-/** How many packets that `match` have come to the programs of a machine when `send` is done. */
-async function arriving(host: number, match: string, send: () => Promise<unknown>): Promise<number> {
-  const chain = `chain count { type filter hook input priority 10; ${match} counter; }`;
-  expect((await nodes.onMachine(host, 'nft', `table inet count { ${chain}; }`)).stderr).toBe('');
+/** How many packets that `match` have come to the programs of a namespace when `send` is done. */
+async function arrivingIn(namespace: string, match: string, send: () => Promise<unknown>): Promise<number> {
+  const nft = (line: string) => succeed('nsenter', [`--net=/run/netns/${namespace}`, 'nft', line]);
+  await nft(`table inet count { chain count { type filter hook input priority 10; ${match} counter; }; }`);
   await send();
-  const { stdout } = await nodes.onMachine(host, 'nft', 'list table inet count');
-  await nodes.onMachine(host, 'nft', 'delete table inet count');
-  return Number(/counter packets (\d+)/.exec(stdout)?.[1]);
+  const listing = await nft('list table inet count');
+  await nft('delete table inet count');
+  return Number(/counter packets (\d+)/.exec(listing)?.[1]);
 }
+
+const arriving = (host: number, match: string, send: () => Promise<unknown>) =>
+  arrivingIn(nodes.machine(host), match, send);
 
 const datagram = (namespace: string, to: string) => () =>
   nodes.in(namespace, ['sh', '-c', `echo x | socat -u - 'UDP-SENDTO:${to}'`]);
 
-async function expectNoWayToDataPath(namespace: string): Promise<void> {
+async function expectNoWayToDataPath(namespace: string, host = 2, options = ''): Promise<void> {
   const at = (port: number) =>
-    arriving(2, `udp dport ${port} udp length 10`, datagram(namespace, `${nodeAddress(2)}:${port}`));
+    arriving(host, `udp dport ${port} udp length 10`, datagram(namespace, `${nodeAddress(host)}:${port}${options}`));
   expect([await at(4788), await at(4789)]).toEqual([1, 0]);
 }
 
 test('a task does not pass for its node, whose packets others would put into any network', async () => {
   await expectNoWayToDataPath(nodes.namespace(1));
+});
+
+test('nor does it by answering one who asked from the port of networks', async () => {
+  const flow = `-p udp -s ${nodeAddress(2)} -d ${nodeAddress(1)} --sport 4789 --dport 5353 -t 60 -u SEEN_REPLY`;
+  expect((await nodes.onMachine(1, 'conntrack', '-I', ...flow.split(' '), '--dst-nat', '10.77.1.11')).status).toBe(0);
+  const answer = datagram(nodes.namespace(1), `${nodeAddress(2)}:4789,bind=10.77.1.11:5353`);
+  expect(await arriving(2, 'udp dport 4789 udp length 10', answer)).toBe(0);
+});
+
+test('nor does a container on a bridge of Docker, by masquerade or forgery', async () => {
+  const [bridge, namespace] = ['br-0123456789ab', `${nodes.owner(1)}-compose`];
+  await succeed('ip', ['netns', 'add', namespace]);
+  const script = `
+    ip link add ${bridge} up type veth peer name eth0 netns ${namespace}
+    ip address add 172.30.0.1/24 dev ${bridge}
+    sysctl -q net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.${bridge}.rp_filter=0
+    nft 'table ip docker { chain out { type nat hook postrouting priority 100; ip saddr 172.30.0.0/24 masquerade; }; }'
+    ip -n ${namespace} link set eth0 up
+    for address in 172.30.0.2/24 ${nodeAddress(3)}; do ip -n ${namespace} address add $address dev eth0; done
+    ip -n ${namespace} route add default via 172.30.0.1`;
+  expect((await nodes.onMachine(1, 'sh', '-ec', script)).stderr).toBe('');
+  await until(
+    'it is linked',
+    async () => (await nodes.in(namespace, ['busybox', 'ping', '-c1', '-W1', nodeAddress(2)])).status === 0,
+  );
+  await expectNoWayToDataPath(namespace);
+  for (const host of [1, 2]) await expectNoWayToDataPath(namespace, host, `,bind=${nodeAddress(3)}`);
+});
+
+test('at the address of the name server a task reaches nothing else of its machine, and a neighbour nothing', async () => {
+  const at = (from: string, port: number) =>
+    arriving(1, `ip daddr ${NAME_SERVER}`, datagram(from, `${NAME_SERVER}:${port}`));
+  await succeed('ip', ['-n', nodes.wire, 'route', 'add', NAME_SERVER, 'via', nodeAddress(1)]);
+  expect([await at(nodes.namespace(1), 53), await at(nodes.namespace(1), 22), await at(nodes.wire, 10_053)]).toEqual([
+    1, 0, 0,
+  ]);
+});
+
+test('what belongs to no connection gets into no network', async () => {
+  // The answer to an echo that nobody asked for.
+  const send = (from: string) => () =>
+    nodes.in(from, ['sh', '-c', String.raw`printf '\0\0\377\377\0\0\0\0' | socat -u - IP4-SENDTO:10.77.1.12:1`]);
+  const from = (namespace: string) => arrivingIn(nodes.namespace(2), 'icmp type echo-reply', send(namespace));
+  await succeed('ip', ['-n', nodes.wire, 'route', 'replace', '10.77.0.0/16', 'via', nodeAddress(2)]);
+  expect([await from(nodes.namespace(1)), await from(nodes.wire)]).toEqual([1, 0]);
 });
 
 describe('a task that is in no network', () => {

@@ -124,12 +124,14 @@ test('its link is mended, with that address, when it was broken while the daemon
 });
 
 test('a machine that forwards for us alone does so between none of its links, also when no network is left', async () => {
-  await until('no task is left', async () => (await daemon.dockerOk(['ps', '-aq'])) === '');
+  await until('no task is left', async () => !(await onMachine(['ip', 'link'])).includes('ruche.'));
   await daemon.stop();
   await daemon.launch();
   const rules = () => onMachine(['nft', 'list', 'ruleset']);
   await until('the rules of networks are gone', async () => !(await rules()).includes('way_out'));
   expect(await rules()).toMatch(/elements = { "eth0" }.*iifname @closed_links oifname @closed_links drop/s);
+  await onMachine(['nft', 'flush', 'ruleset']);
+  await until('the rule is put back', async () => (await rules()).includes('@closed_links drop'));
 });
 
 test('a port of the node alone leads to its task, which sees who asks, and needs no network for it', async () => {
@@ -220,6 +222,7 @@ test('a program keeps a port that is published on all nodes until it ends, and p
 const otherFirewalls = `
 table ip filter {
   chain FORWARD { type filter hook forward priority filter; policy drop; iifname "docker0" accept; }
+  chain INPUT { type filter hook input priority filter; policy drop; iifname "lo" accept; ct state established accept; }
 }
 table inet fw4 {
   chain handle_reject { meta l4proto tcp reject with tcp reset; reject; }
@@ -233,6 +236,9 @@ test('it answers beside other firewalls, unless the chain of those who run the m
   const nft = (text: string) => onMachine(['nft', '-f', '-'], text);
   await nft(otherFirewalls);
   await untilAsked('outside', `${HOST}/8074`, `web ${OUTSIDER}`);
+  const task = await daemon.dockerOk(['ps', '-q', '-f', 'name=web']);
+  const connect = ['exec', task, 'nc', '-w1', '169.254.255.53', '53', '-e', 'true'];
+  await until('its task reaches the name server', async () => (await daemon.docker(connect)).status === 0);
   await nft('add rule inet ruche-user ruche-user meta l4proto tcp ct original proto-dst 8074 reject');
   expect(await ask('outside', `${HOST}/8074`)).toBe('');
   expect(await ask('outside', `${HOST}/8073`)).toBe(`web ${OUTSIDER}`);

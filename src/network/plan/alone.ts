@@ -26,7 +26,10 @@ export function aloneTasks(machine: readonly Item[], tasks: readonly TaskId[]): 
 }
 
 /** The link between the machine and a task that is in no network, as each of the two has it. */
-export function aloneItems({ id, namespace, address }: AloneTask): {
+export function aloneItems(
+  { id, namespace, address }: AloneTask,
+  hasPorts = false,
+): {
   readonly machine: readonly Item[];
   readonly task: readonly Item[];
 } {
@@ -40,7 +43,8 @@ export function aloneItems({ id, namespace, address }: AloneTask): {
       ...end(device, machine, address),
       aloneOn(device, NAME_SERVER),
       { kind: 'route', family: 4, to: address, device },
-      localToo(device),
+      // Only where it is needed: rules alone keep the task from the machine's loopback then.
+      ...(hasPorts ? [localToo(device)] : []),
     ],
     task: [
       { ...link, name: 'eth0', mac: macOf([address]) },

@@ -1,4 +1,5 @@
 import { ALONE_ADDRESSES, ALONE_SUBNET } from './alone.ts';
+import { dataPathChains, PASSED_TO_DATA_PATH } from './data-path-rules.ts';
 import { QUESTIONS } from './frames.ts';
 import type { HostPort, KnownNetwork, KnownNetworks } from './known.ts';
 import { ALONE_PREFIX, isIpv4, LINK_PREFIX, uplinkOf } from './names.ts';
@@ -24,7 +25,6 @@ export function machineRules({
   publishAddresses = [],
   closedLinks = [],
 }: KnownNetworks): RuleSet {
-  const port = `udp dport ${dataPath.port}`;
   const outward = networks.filter(({ isInternal, own }) => !isInternal && own.length > 0);
   const subnets = [ALONE_SUBNET, ...outward.flatMap((network) => network.subnets).filter(isIpv4)];
   const encrypted = networks.filter(isEncrypted).flatMap((network) => network.subnets);
@@ -52,33 +52,20 @@ export function machineRules({
       ['host_ports', map('inet_proto . inet_service : verdict', toHostPorts)],
     ]),
     chains: new Map([
-      // Without networks of its own the node has no say in whose packets come to that port.
-      ...(members.length === 0
-        ? []
-        : [
-            [
-              'data_path',
-              [
-                'type filter hook input priority filter - 1;',
-                `${port} ip saddr @members4 accept`,
-                `${port} ip6 saddr @members6 accept`,
-                `${port} drop`,
-              ],
-            ] as const,
-          ]),
+      ...dataPathChains({ dataPath, members }),
       [
         'way_in',
         [
           'type filter hook forward priority filter - 1;',
           'jump never_in_the_clear',
+          `udp dport ${dataPath.port} jump ${PASSED_TO_DATA_PATH}`,
           // Whoever may begin a connection may go on with it: most packets meet nothing below.
           'ct state established accept',
           NOT_BETWEEN_NEIGHBOURS,
           'ct status dnat accept',
-          // Containers leave under the machine's address: other nodes would take their datagrams for packets of any network.
-          `iifname "${LINK_PREFIX}*" ${port} drop`,
-          `iifname "docker0" oifname != "docker0" ${port} ip daddr @members4 drop`,
-          `oifname "${LINK_PREFIX}*" ct state new drop`,
+          // Also what belongs to no connection: it would get in, or out under the address of its task.
+          `oifname "${LINK_PREFIX}*" ct state new,invalid,untracked drop`,
+          `iifname "${LINK_PREFIX}*" ct state invalid drop`,
         ],
       ],
       [
@@ -149,10 +136,18 @@ function publishedChains(
     `${here} vmap @host_ports`,
   ];
   return [
-    ['published_to_others', ['type nat hook prerouting priority dstnat;', ...rules]],
+    ['published_to_others', ['type nat hook prerouting priority dstnat;', ...notFromOthers, ...rules]],
     ['published_to_this', ['type nat hook output priority -100;', ...rules]],
   ];
 }
+
+/** Asked for the first packet of each connection that comes to the machine; questions for names are none. */
+const notFromOthers = [
+  // Tasks of internal networks have a way there, where all programs of the machine and all published ports would answer.
+  `ip daddr ${NAME_SERVER} drop`,
+  // Left to the kernel, which drops it: a neighbour can send there as well.
+  'ip daddr 127.0.0.0/8 accept',
+];
 
 function chainOf({ protocol, published }: HostPort): string {
   return `host_${protocol}_${published}`;

@@ -28,9 +28,7 @@ test('a node with a task has a sandbox for its network, and a table of who is wh
       }
       chain data_path {
         type filter hook input priority filter - 1;
-        udp dport 4789 ip saddr @members4 accept
-        udp dport 4789 ip6 saddr @members6 accept
-        udp dport 4789 drop
+        udp dport 4789 goto from_nodes
       }
       chain from_alone {
         meta nfproto ipv6 drop
@@ -42,6 +40,12 @@ test('a node with a task has a sandbox for its network, and a table of who is wh
         ip daddr 169.254.255.53 goto questions
         ip daddr 127.0.0.0/8 drop
       }
+      chain from_nodes {
+        iifname "docker0" fib saddr . iif oif missing drop
+        iifname "br-*" fib saddr . iif oif missing drop
+        ip daddr 192.0.2.1 ip saddr @members4 accept
+        drop
+      }
       chain names_in {
         type filter hook prerouting priority raw;
         iifname "ruche.*" goto from_networks
@@ -52,8 +56,21 @@ test('a node with a task has a sandbox for its network, and a table of who is wh
       }
       chain never_in_the_clear {
       }
+      chain passed_to_data_path {
+        ip daddr @members4 jump passed_to_nodes
+        iifname "ruche.*" ct state new drop
+      }
+      chain passed_to_nodes {
+        iifname "ruche.*" drop
+        iifname "docker0" fib saddr . iif oif missing drop
+        iifname "br-*" fib saddr . iif oif missing drop
+        iifname "docker0" oifname != "docker0" oifname != "br-*" ip saddr != @members4 drop
+        iifname "br-*" oifname != "docker0" oifname != "br-*" ip saddr != @members4 drop
+      }
       chain published_to_others {
         type nat hook prerouting priority dstnat;
+        ip daddr 169.254.255.53 drop
+        ip daddr 127.0.0.0/8 accept
         meta nfproto ipv4 fib daddr type local meta l4proto . th dport vmap @host_ports
       }
       chain published_to_this {
@@ -67,12 +84,12 @@ test('a node with a task has a sandbox for its network, and a table of who is wh
       chain way_in {
         type filter hook forward priority filter - 1;
         jump never_in_the_clear
+        udp dport 4789 jump passed_to_data_path
         ct state established accept
         iifname @closed_links oifname @closed_links drop
         ct status dnat accept
-        iifname "ruche.*" udp dport 4789 drop
-        iifname "docker0" oifname != "docker0" udp dport 4789 ip daddr @members4 drop
-        oifname "ruche.*" ct state new drop
+        oifname "ruche.*" ct state new,invalid,untracked drop
+        iifname "ruche.*" ct state invalid drop
       }
       chain way_out {
         type nat hook postrouting priority srcnat;
@@ -205,8 +222,12 @@ test('a port of the machine alone leads to a task, which needs no network for it
       }
       chain never_in_the_clear {
       }
+      chain passed_to_data_path {
+      }
       chain published_to_others {
         type nat hook prerouting priority dstnat;
+        ip daddr 169.254.255.53 drop
+        ip daddr 127.0.0.0/8 accept
         meta nfproto ipv4 fib daddr type local meta l4proto . th dport vmap @host_ports
       }
       chain published_to_this {
@@ -220,12 +241,12 @@ test('a port of the machine alone leads to a task, which needs no network for it
       chain way_in {
         type filter hook forward priority filter - 1;
         jump never_in_the_clear
+        udp dport 4789 jump passed_to_data_path
         ct state established accept
         iifname @closed_links oifname @closed_links drop
         ct status dnat accept
-        iifname "ruche.*" udp dport 4789 drop
-        iifname "docker0" oifname != "docker0" udp dport 4789 ip daddr @members4 drop
-        oifname "ruche.*" ct state new drop
+        oifname "ruche.*" ct state new,invalid,untracked drop
+        iifname "ruche.*" ct state invalid drop
       }
       chain way_out {
         type nat hook postrouting priority srcnat;

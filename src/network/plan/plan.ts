@@ -42,8 +42,9 @@ export function planNode(known: KnownNetworks): NodePlan {
   }
   if (known.networks.some((network) => network.own.length > 0 && isEncrypted(network)))
     add(tunnelsOf(known.owner), tunnelItems(known));
+  const withPorts = new Set(known.hostPorts.map(({ address }) => address));
   for (const task of [...known.alone].sort(byId)) {
-    const items = aloneItems(task);
+    const items = aloneItems(task, withPorts.has(task.address));
     add(MACHINE, items.machine);
     add(task.namespace, items.task);
   }

@@ -220,6 +220,12 @@ export class PlannedNodes {
     return status === 0 && stdout !== '' ? stdout.trim() : 'refused';
   }
 
+  /** What is answered to a datagram of a client that keeps its port, as syslog does; `address` is like `192.0.2.1:53`. */
+  async askFromOnePort(namespace: string, address: string): Promise<string> {
+    const script = 'echo x | socat -t5 - UDP4:$0,sourceport=20001,reuseaddr,readbytes=5';
+    return (await this.in(namespace, ['sh', '-c', script, address])).stdout;
+  }
+
   get wire(): string {
     return this.#key;
   }
