@@ -2,12 +2,13 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import { Refusal } from '../../base/index.ts';
+import { agentJoin } from '../agents/agent-methods.ts';
 import { nothing } from '../methods/codec.ts';
 import type { StreamMethod } from '../methods/method.ts';
 import { memoryCluster } from '../testing/cluster.ts';
 import { a, arrived, b, bytesOf, talk } from '../testing/sample-methods.ts';
 import { TestLink } from '../testing/test-link.ts';
-import { FrameWriter, frameKinds, WHOLE } from '../wire/frames.ts';
+import { FrameWriter, frameKinds, LAST, WHOLE } from '../wire/frames.ts';
 import { encodeHello, ownVersions } from '../wire/hello.ts';
 import { FLOW, MIN_PIECE_BYTES, type Stream } from './message-stream.ts';
 
@@ -161,4 +162,23 @@ test('a stranger that asks without end is cut, and a worker; a manager has much 
   expect([isCutAfter(10), isCutAfter(100)]).toEqual([false, true]);
   expect([isCutAfter(500, 'w'), isCutAfter(5_000, 'w')]).toEqual([false, true]);
   expect(isCutAfter(5_000, b)).toBe(false);
+});
+
+test('nonsense that is read when its connection is gone is refused like any other', async () => {
+  const cluster = memoryCluster({ a: 'manager' });
+  const server = cluster.node('a');
+  const opened = Promise.withResolvers<Stream<never, unknown>>();
+  server.accept(agentJoin, (stream) => opened.resolve(stream));
+  const link = new TestLink();
+  server.arrive({ link, remote: { address: 'x' } });
+  const { frame, open, say } = speaker();
+  open(1, agentJoin.name);
+  link.listener?.data(say());
+  const stream = await opened.promise;
+  stream.end();
+  await arrived();
+  frame(frameKinds.data, FLOW | WHOLE | LAST, 1, Uint8Array.of(9, 9, 9));
+  link.listener?.data(say());
+  link.listener?.closed('the stranger ran away');
+  await expect(Array.fromAsync(stream)).rejects.toBeInstanceOf(Refusal);
 });

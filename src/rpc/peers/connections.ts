@@ -68,6 +68,8 @@ export class Connections {
   readonly #instance: string;
   readonly #peers = new Map<string, Peer>();
   readonly #contacts = new Map<Session, Contact>();
+  /** Also of connections that have ended: what came on them may be read, and refused, afterwards. */
+  readonly #remotes = new WeakMap<Session, Remote>();
   /** Those of `#contacts` that show a certificate of the node. */
   readonly #ofNode = new Map<NodeId, Set<Session>>();
   /** That were accepted, in order of arrival; by certificate, for anybody can write a node's id into one of his own. */
@@ -109,9 +111,9 @@ export class Connections {
   }
 
   remoteOf(session: Session): Remote {
-    const contact = this.#contacts.get(session);
-    assert(contact !== undefined, 'a connection that calls is known');
-    return contact.remote;
+    const remote = this.#remotes.get(session);
+    assert(remote !== undefined, 'a connection that calls is known');
+    return remote;
   }
 
   /** Takes a connection that the other side has opened. */
@@ -196,6 +198,7 @@ export class Connections {
       limits: this.#limitsOf(remote),
     });
     this.#contacts.set(session, contact);
+    this.#remotes.set(session, remote);
     const nodeId = remote.certificate?.nodeId;
     if (nodeId !== undefined) this.#ofNode.set(nodeId, (this.#ofNode.get(nodeId) ?? new Set()).add(session));
     return session;
