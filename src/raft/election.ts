@@ -11,6 +11,7 @@ export function tickElection(member: Member): void {
   member.cutOffTicks++;
   if (member.lastLeader !== undefined) member.lastLeader.quietTicks++;
   if (member.quietTicks < member.patienceTicks) return;
+  member.leaderCommit = 0;
   if (canLead(member)) askBeforehand(member);
   else resetPatience(member);
 }

@@ -20,6 +20,7 @@ export function hearLeader(member: Member, from: MemberId): void {
 export function takeAppend(member: Member, request: AppendRequest): void {
   const { id, log, persistence, term } = member;
   const { from, previousIndex, previousTerm, entries } = request;
+  member.leaderCommit = request.commit;
   if (member.installation?.isRestoring) return;
   // What is committed here is in every later leader's log.
   if (previousIndex > log.committed && log.termAt(previousIndex) !== previousTerm) {

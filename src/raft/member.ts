@@ -69,6 +69,8 @@ export interface Member {
   installation: Installation | undefined;
   /** A committed configuration that others told of, and that leaves this member out; 0 when there is none. */
   removedAt: number;
+  /** What the leader had committed when it sent entries last; 0 once it is missed. */
+  leaderCommit: number;
 }
 
 /** To the outbox: for what binds nobody after a crash. What does goes through `persistence.defer`. */

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../base/index.ts';
+import { encodeConfiguration } from './configuration.ts';
 import type { Message } from './messages.ts';
 import { Raft } from './raft.ts';
 import type { Settings } from './settings.ts';
@@ -102,4 +103,17 @@ describe('limits', () => {
 test('settings that can not work are refused at the start', () => {
   expect(() => leaderOf({ electionTicks: 2 })).toThrow('three lost heartbeats');
   expect(() => leaderOf({ retryTicks: 0 })).toThrow('a whole number');
+});
+
+test('a member that catches up is not removed by a removal on its way, unless no more comes', () => {
+  const raft = new Raft({ id: 'n2', random: new SeededRandom(1), settings: {} }, nothing);
+  const entries = [[], ['n2'], []].map((learners, at) => {
+    const written = encodeConfiguration({ voters: ['n1'], learners, outgoingVoters: [] });
+    return { index: at + 1, term: 1, kind: 'configuration', bytes: written } as const;
+  });
+  const first = { kind: 'append', from: 'n1', to: 'n2', term: 1, previousIndex: 0, previousTerm: 0 } as const;
+  raft.step({ ...first, entries, commit: 100, wantsAnswer: true });
+  expect(raft.removedAt).toBe(0);
+  for (let tick = 0; tick < 100; tick++) raft.tick();
+  expect(raft.removedAt).toBe(3);
 });

@@ -66,6 +66,7 @@ export class Raft {
       snapshot,
       installation: undefined,
       removedAt: 0,
+      leaderCommit: 0,
     };
     losePatience(this.#member);
     const { voters, outgoingVoters } = log.configuration;

@@ -54,8 +54,10 @@ export function statusOf(member: Member): Status {
   };
 }
 
-export function removedAt({ id, log, removedAt: toldAt }: Member): number {
+export function removedAt({ id, leaderCommit, log, removedAt: toldAt }: Member): number {
   if (toldAt > log.configurationIndex) return toldAt;
+  // One that was a member before comes past that removal while it catches up.
+  if (log.committed < leaderCommit) return 0;
   // It may be back by a configuration that it does not know to be committed, and others count on what it holds.
   return isMember(log.configuration, id) ? 0 : log.removalOf(id);
 }
