@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { ManualClock, SeededRandom, Unavailable } from '../../base/index.ts';
 import { certificateFacts, certify, renewalTime } from '../../ca/index.ts';
-import { clusterWithRoot, DAY, HOUR, member } from '../../ca/testing.ts';
+import { clusterWithRoot, DAY, member } from '../../ca/testing.ts';
 import type { NodeRole } from '../../model/index.ts';
 import { createLog } from '../log.ts';
 import { Renewer } from './renewer.ts';
@@ -44,10 +44,10 @@ test('a certificate is renewed at its time, before it ends, and not earlier', as
   const renewAt = renewalTime(first, clock.now(), new SeededRandom(1));
   expect(renewAt).toBeLessThan(first.validUntil - 15 * DAY);
   renewer.look();
-  clock.advance(renewAt - clock.now() - HOUR);
+  clock.advance(renewAt - clock.now() - 1);
   await new Promise((resolve) => setImmediate(resolve));
   expect(state.asked).toBe(0);
-  clock.advance(2 * HOUR);
+  clock.advance(2);
   await expect.poll(() => identity.facts.validUntil).toBeGreaterThan(first.validUntil);
   expect(state.asked).toBe(1);
   renewer.stop();

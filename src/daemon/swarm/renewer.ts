@@ -41,7 +41,7 @@ export class Renewer {
     const reason = this.#reason();
     if (reason === undefined) {
       this.#inVain = 0;
-      this.#lookLater(LOOK_MS);
+      this.#lookLater(Math.min(LOOK_MS, Math.max(1, this.#dueAt() - this.#options.wall.now())));
     } else void this.#renew(reason);
   }
 
@@ -62,15 +62,21 @@ export class Renewer {
     this.#cancel = this.#options.clock.after(delayMs, () => this.look());
   }
 
-  #reason(): string | undefined {
+  /** Drawn once for each certificate. */
+  #dueAt(): number {
     const { identity, wall, random } = this.#options;
-    const { facts, tlsInfo } = identity;
-    const now = wall.now();
+    const { facts } = identity;
     if (this.#renewAt?.fingerprint !== facts.fingerprint)
-      this.#renewAt = { fingerprint: facts.fingerprint, at: renewalTime(facts, now, random) };
+      this.#renewAt = { fingerprint: facts.fingerprint, at: renewalTime(facts, wall.now(), random) };
+    return this.#renewAt.at;
+  }
+
+  #reason(): string | undefined {
+    const { identity, wall } = this.#options;
+    const { facts, tlsInfo } = identity;
     return renewalReason({
-      now,
-      renewAt: this.#renewAt.at,
+      renewAt: this.#dueAt(),
+      now: wall.now(),
       role: { certified: facts.role, told: this.#told?.role ?? facts.role },
       issuer: { shown: tlsInfo?.CertIssuerPublicKey ?? '', wanted: tlsInfo && this.#told?.wantedIssuer },
       isExposed: identity.identity()?.isExposed === true,
