@@ -35,7 +35,8 @@ export async function holdPublishedPorts(lab: Lab): Promise<void> {
 }
 
 async function askManagers(lab: Lab): Promise<{ host: Host; ports: PublishedPort[] } | undefined> {
-  for (const host of lab.hosts.filter(({ role }) => role === 'manager')) {
+  // Whatever they began as: nodes are promoted and demoted, and workers refuse.
+  for (const host of lab.hosts) {
     const answer = await askApi(pathsOf(lab, host).socket, '/services').catch(() => undefined);
     // What the API documents.
     if (answer?.ok === true) return { host, ports: publishedPorts(answer.body as readonly ShownService[]) };
