@@ -209,3 +209,22 @@ test.each([true, false])('an agent that stops says so where it comes back (%s)',
   expect(sessions.problem).toBe('the agent is stopping');
   expect(said).toEqual(['openSession', 'heartbeat', ...(comesBack ? ['stopping'] : [])]);
 });
+
+test.each([
+  [1, []],
+  [2, ['manager']],
+])('a node that obeyed epoch 2 takes from a manager of epoch %i the roles %j', async (epoch, roles) => {
+  const stopping = new AbortController();
+  const told: string[] = [];
+  const opening = { kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs: 1_000 } as const;
+  const sessions = sessionsWith({
+    transport: memoryTransport((connection) => connection.send({ ...opening, epoch, managers: [], role: 'manager' })),
+    fence: () => ({ epoch: 2, term: 1, index: 1 }),
+    onTold: ({ role }) => told.push(role),
+  });
+  const running = sessions.run(stopping.signal);
+  await new Promise((resolve) => setImmediate(resolve));
+  stopping.abort();
+  await running;
+  expect(told).toEqual(roles);
+});

@@ -192,7 +192,11 @@ export class Session {
 
   #opened(message: Extract<ManagerMessage, { kind: 'session' }>): void {
     if (this.#id !== undefined) return;
-    const { sessionId, managers, role, trust } = message;
+    const { sessionId, epoch, managers, role, trust } = message;
+    if (epoch !== undefined && epoch < (this.#options.fence()?.epoch ?? 0)) {
+      this.#end('the manager’s epoch is older than what this node obeyed');
+      return;
+    }
     this.#id = sessionId;
     this.#periodMs = message.heartbeatPeriodMs;
     this.#alarms.disarm('answer');

@@ -252,6 +252,10 @@ describe('what does not belong is refused', () => {
     const message = { kind: 'statuses', sessionId: 's', batch: 1, statuses: [{ taskId: 't', status }] };
     expect(codeOf(coded(1, message))).toBe('message-malformed');
   });
+  test.each(['address', 'listenProblem'])('a join with an endless %s: the answer repeats it', (field) => {
+    const join = { kind: 'join', version: 1, token: 't', request: 'pem', availability: 'pause', description: {} };
+    expect(codeOf(coded(1, { ...join, [field]: 'x'.repeat(20_000) }))).toBe('message-malformed');
+  });
   test('a description that fits no entry of the log', () => {
     const description = { Hostname: 'x'.repeat(MAX_DESCRIPTION_BYTES) };
     expect(codeOf(coded(1, { ...opening, description }))).toBe('message-too-large');

@@ -154,6 +154,8 @@ export type ManagerMessage =
       readonly version: 1;
       readonly sessionId: string;
       readonly heartbeatPeriodMs: number;
+      /** Of the manager's state: a node that obeyed a later one takes no word from it. */
+      readonly epoch?: number;
       /** All that there are; absent where the sender knows of none but itself. */
       readonly managers?: readonly RemoteManager[];
       /** What the node is to the cluster now. */

@@ -55,7 +55,7 @@ const prefix: Shape = (value, at) => {
 
 const range = object({ Prefix: prefix, Kind: oneOf('address', 'route'), Interface: text });
 
-const rucheVersion = object({ Version: text, OldestLevel: count, NewestLevel: count });
+const rucheVersion = object({ Version: words, OldestLevel: count, NewestLevel: count });
 
 /** Other nodes give it to their kernel. */
 const tunnelPublicKey: Shape = (value, at) => {
@@ -184,7 +184,7 @@ export const agentMessageShapes: Readonly<Record<string, Shape>> = {
       availability: oneOf('active', 'pause', 'drain'),
       description,
     },
-    { address: filledText, listenProblem: text },
+    { address: both(filledText, words), listenProblem: words },
   ),
   openSession: object(
     { version: oneOf(1), nodeId: filledText, description, bootId: filledText },
@@ -214,7 +214,10 @@ export const managerMessageShapes: Readonly<Record<string, Shape>> = {
     managers,
   }),
   joinRefused: object({ why: oneOf('token', 'other'), text }),
-  session: object({ version: oneOf(1), sessionId: filledText, heartbeatPeriodMs: count }, { managers, role, trust }),
+  session: object(
+    { version: oneOf(1), sessionId: filledText, heartbeatPeriodMs: count },
+    { epoch: count, managers, role, trust },
+  ),
   cluster: object({ managers, role }, { trust }),
   heartbeatAck: object({ heartbeatPeriodMs: count }),
   assignments: object({ assignments }),

@@ -276,6 +276,28 @@ test('who was heard of under a new leader is missed after three periods, whoever
   expect(node(store, 'node1').Internal.DownSince).toBeUndefined();
 });
 
+test('a shorter period counts for a node once it was told of it', async () => {
+  const { store, clock, join } = setUp();
+  const cluster = store.cluster() ?? expect.unreachable('no cluster');
+  const setPeriod = (seconds: number) => {
+    const Spec = { ...cluster.Spec, Dispatcher: { HeartbeatPeriod: seconds * 1e9 } };
+    write(store, [{ kind: 'put', table: 'cluster', object: { ...cluster, Spec } }]);
+  };
+  setPeriod(20);
+  const agent = await join('node1');
+  const stateAfter = async (message: Parameters<typeof agent.send>[0], silentMs: number) => {
+    agent.send(message);
+    await settle();
+    clock.advance(silentMs);
+    await settle();
+    return node(store, 'node1').Status.State;
+  };
+  const beat = { kind: 'heartbeat', sessionId: agent.joined } as const;
+  await stateAfter(beat, 50_000);
+  setPeriod(1);
+  expect(await stateAfter({ ...beat, kind: 'statuses', batch: 1, statuses: [] }, 19_000)).toBe('ready');
+});
+
 test('agents are told the period of the spec, or a little less, so that they do not beat together', async () => {
   const { store, join } = setUp();
   const cluster = store.cluster();

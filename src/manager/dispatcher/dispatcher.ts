@@ -21,6 +21,7 @@ import { Registrations } from './registrations.ts';
 import { Session } from './session.ts';
 import { SessionTable } from './session-table.ts';
 import { StatusIntake } from './status-intake.ts';
+import { answerStranger } from './strangers.ts';
 import { taskLogs } from './task-logs.ts';
 import { TrustedRoots } from './trusted-roots.ts';
 import { Withdrawals } from './withdrawals.ts';
@@ -135,7 +136,7 @@ export class Dispatcher {
       connection,
       open: (message) => this.#open(connection, peer, message),
       receive: (session, message) => this.#receive(session, message),
-      answer: (message) => this.#answerStranger(connection, peer, message),
+      answer: (message) => answerStranger(this.#options, connection, peer, message),
       closed: (session) => {
         this.#connections--;
         if (session !== undefined) this.#drop(session);
@@ -208,18 +209,6 @@ export class Dispatcher {
     return this.#sessions.size;
   }
 
-  /** One question and its answer; whoever joined opens its session on a connection of its own. */
-  #answerStranger(connection: ManagerConnection, peer: Peer, message: AgentMessage): void {
-    const { admission } = this.#options;
-    if (message.kind === 'askTrust') connection.send(admission.trust());
-    else if (message.kind === 'join')
-      admission.join(message, peer.address).then((answer) => {
-        connection.send(answer);
-        connection.close('the question is answered');
-      });
-    else refuse(connection, 'session invalid');
-  }
-
   #open(connection: ManagerConnection, peer: Peer, message: OpenSession): Session | undefined {
     const { view, random, log, managers, partTasks, fence } = this.#options;
     const { nodeId, description } = message;
@@ -243,13 +232,14 @@ export class Dispatcher {
     });
     this.#sessions.set(session);
     this.#states.forget(nodeId);
-    this.#heard(nodeId);
+    this.#heard(session);
     log.info({ nodeId, sessionId: session.id, address: peer.address }, 'session opened');
     session.send({
       kind: 'session',
       version: 1,
       sessionId: session.id,
-      heartbeatPeriodMs: this.#nextBeatMs(),
+      epoch: fence().epoch,
+      heartbeatPeriodMs: this.#nextBeatMs(session),
       managers: managers(),
       ...this.#trusted.place(node),
     });
@@ -271,10 +261,10 @@ export class Dispatcher {
       this.#end(session, 'session invalid');
       return;
     }
-    this.#heard(session.nodeId);
+    this.#heard(session);
     switch (message.kind) {
       case 'heartbeat':
-        session.send({ kind: 'heartbeatAck', heartbeatPeriodMs: this.#nextBeatMs() });
+        session.send({ kind: 'heartbeatAck', heartbeatPeriodMs: this.#nextBeatMs(session) });
         return;
       case 'description':
         session.description = message.description;
@@ -383,16 +373,17 @@ export class Dispatcher {
     this.#nodes.sync(nodeId);
   }
 
-  #heard(nodeId: NodeId): void {
-    this.#deadlines.set(nodeId, PERIODS * this.#periodMs());
+  #heard({ nodeId, periodMs }: Session): void {
+    this.#deadlines.set(nodeId, PERIODS * Math.max(periodMs, this.#periodMs()));
   }
 
   #periodMs(): number {
     return heartbeatPeriodMs(this.#options.view.cluster()?.Spec ?? {});
   }
 
-  #nextBeatMs(): number {
-    return spreadPeriodMs(this.#periodMs(), this.#options.random);
+  #nextBeatMs(session: Session): number {
+    session.periodMs = this.#periodMs();
+    return spreadPeriodMs(session.periodMs, this.#options.random);
   }
 }
 

@@ -34,6 +34,8 @@ export class Session {
   #applied: Fence | undefined;
   /** Index of the newest entry that changed what the node is told of its networks. */
   #networksAt = 0;
+  /** Between heartbeats, as the agent was told last: of a change it hears with its next one. */
+  periodMs = 0;
   isEnded = false;
   /** Whether the store has shown it as the node's. */
   isRegistered = false;
