@@ -32,8 +32,8 @@ export const acknowledgedWritesStay: Invariant = {
   },
 };
 
-/** Of entries that were durable when the manager ended, and that nobody saw applied. */
-function noteRollbacks({ ledger }: World, seen: number, after: View): void {
+/** Of entries after `seen`, which nobody saw the leader apply: it ended before, or a follower was faster. */
+export function noteRollbacks({ ledger }: World, seen: number, after: View): void {
   for (const { Spec, UpdateStatus, Internal } of after.list('service')) {
     const isRolledBack = UpdateStatus?.State?.startsWith('rollback') === true;
     if (isRolledBack && Internal.Revision > seen) ledger.rolledBack(`service ${Spec.Name}`, requestOf(Spec));

@@ -3,6 +3,7 @@ import { equalCanonical } from '../../model/index.ts';
 import { idOf, tableNames, type View } from '../../store/index.ts';
 import { type Micros, ms } from '../virtual/index.ts';
 import type { World } from '../world/world.ts';
+import { noteRollbacks } from './acknowledged-writes-stay.ts';
 import type { Invariant } from './invariant.ts';
 
 /** Looks, one a second, from one comparison of all stores to the next. */
@@ -70,7 +71,7 @@ export const readsAreCurrent: Invariant = {
   name: 'reads-are-current',
   about: 'a read on any manager shows all that was acknowledged before it began',
   observe: (world) => ({
-    looked: () => {
+    looked: (led) => {
       if (!world.hasSeveralManagers) return;
       for (const running of world.managers()) {
         const { host, manager } = running;
@@ -79,6 +80,7 @@ export const readsAreCurrent: Invariant = {
         world.readBarrier(running).then(
           () => {
             saw(manager.view());
+            if (led !== undefined && world.view() === led) noteRollbacks(world, led.index, manager.view());
             // What was told meanwhile need not be there yet.
             if (world.ledger.version !== before) return;
             world.count(`branch read on a ${manager.leadership().role}`);

@@ -134,6 +134,7 @@ export class Host {
     this.forgetLog();
     this.engine = this.#newEngine();
     this.agentFile = new AgentFile();
+    this.networkFacts = new Map();
     this.nodeId = nodeId;
     this.isManager = this.joinsAs === 'manager';
     this.getPower();

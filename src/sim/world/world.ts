@@ -65,6 +65,7 @@ export class World {
   readonly #daemons = new Map<Host, Daemon>();
   /** The one that leads, as far as it knows. */
   #serving: Manager | undefined;
+  #servedTerm = 0;
   #stopWatching: Cancel = () => undefined;
   /** The state of the manager that served before. */
   #lastView: View | undefined;
@@ -257,11 +258,12 @@ export class World {
   }
 
   #serve(manager: Manager): void {
-    if (this.#serving !== undefined) {
-      // One that was cut off may not know yet that another leads.
-      if (this.#serving.leadership().term >= manager.leadership().term) return;
-      this.#serveNoMore(this.#serving);
-    }
+    const { term } = manager.leadership();
+    // One that was cut off, or busy, may not know yet that another leads or has led.
+    if (this.hasSeveralManagers && term < this.#servedTerm) return;
+    if (this.#serving !== undefined && this.#serving.leadership().term >= term) return;
+    if (this.#serving !== undefined) this.#serveNoMore(this.#serving);
+    this.#servedTerm = term;
     this.#serving = manager;
     for (const observer of this.observers) observer.served?.(this.#lastView, manager.view());
     this.#stopWatching = manager.watch((commit) => {
