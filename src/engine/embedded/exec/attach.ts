@@ -6,7 +6,7 @@ import type { OutputFrame, ProcessStream } from '../../port/exec.ts';
 import type { AttachOptions } from '../../port/local.ts';
 import type { Container } from '../containers/container.ts';
 import { type LogPosition, logEnd } from '../logs/position.ts';
-import { type LogSource, readLog } from '../logs/reader.ts';
+import { type LogSource, readOutput } from '../logs/reader.ts';
 import { AttachedInput } from './attached-input.ts';
 import { AttachedOutput } from './attached-output.ts';
 import { AttachedRun } from './attached-run.ts';
@@ -73,10 +73,9 @@ export async function attachContainer(
       if (options.stream) await container.until(() => run.hasEnded, ends);
       return;
     }
-    const { stdout, stderr, stream: follow } = options;
     const source = { ...logSource(container), hasEnded: () => run.hasEnded };
-    const reading = { stdout, stderr, follow, asWritten: true, ...(after === undefined ? {} : { after }) };
-    for await (const { stream, bytes } of readLog(source, reading, ends)) yield { stream, bytes };
+    for await (const frame of readOutput(source, { after, follow: options.stream }, ends))
+      if (options[frame.stream]) yield frame;
   }
   async function* frames(): AsyncGenerator<OutputFrame> {
     try {

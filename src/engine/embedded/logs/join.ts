@@ -1,5 +1,6 @@
 import { timestampOfNanoseconds } from '../../../model/index.ts';
 import type { ContainerLogRecord } from '../../port/container.ts';
+import type { OutputFrame } from '../../port/exec.ts';
 import type { LogLine } from './line.ts';
 
 /** A record; a line that is longer comes in several, as Docker cuts it too (at 16 KiB there). */
@@ -42,7 +43,17 @@ function joined(stream: LogLine['stream'], atNs: bigint, pieces: readonly Uint8A
   return { atNs, record: { stream, at: timestampOfNanoseconds(atNs), bytes: Buffer.concat(pieces) } };
 }
 
-/** A line, or a piece of one, as it was written: for clients that are attached and wait for a prompt without a newline. */
-export function asWritten(line: LogLine): JoinedLine {
-  return joined(line.stream, line.atNs, line.isPartial ? [line.bytes] : [line.bytes, NEWLINE]);
+/** Lines and pieces of lines as they were written, those of one stream that follow each other as one: for clients that are attached. */
+export function asWritten(lines: readonly LogLine[]): OutputFrame[] {
+  const runs: { readonly stream: LogLine['stream']; readonly pieces: Uint8Array[] }[] = [];
+  for (const { stream, bytes, isPartial } of lines) {
+    let run = runs.at(-1);
+    if (run?.stream !== stream) {
+      run = { stream, pieces: [] };
+      runs.push(run);
+    }
+    run.pieces.push(bytes);
+    if (!isPartial) run.pieces.push(NEWLINE);
+  }
+  return runs.map(({ stream, pieces }) => ({ stream, bytes: Buffer.concat(pieces) }));
 }

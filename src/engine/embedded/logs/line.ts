@@ -32,17 +32,35 @@ const NEWLINE = 0x0a;
 /** Cuts a growing file into lines; what has no newline yet is kept for the next piece. */
 export class LineSplitter {
   #rest: Uint8Array = new Uint8Array(0);
+  /** The last line that was parsed, and what stood before its bytes. */
+  #last: { readonly line: LogLine; readonly head: Uint8Array } | undefined;
 
   push(bytes: Uint8Array): LogLine[] {
     const joined = this.#rest.length === 0 ? bytes : Buffer.concat([this.#rest, bytes]);
     const lines: LogLine[] = [];
     let start = 0;
     for (let end = joined.indexOf(NEWLINE); end >= 0; end = joined.indexOf(NEWLINE, start)) {
-      const line = parseLogLine(joined.subarray(start, end));
+      const line = this.#parse(joined, start, end);
       if (line !== undefined) lines.push(line);
       start = end + 1;
     }
     this.#rest = joined.slice(start);
     return lines;
   }
+
+  /** All lines that a monitor read at once have the same head, which is most of the work. */
+  #parse(bytes: Uint8Array, start: number, end: number): LogLine | undefined {
+    if (this.#last !== undefined && hasAt(bytes, start, this.#last.head)) {
+      const { stream, atNs, isPartial } = this.#last.line;
+      return { stream, atNs, bytes: bytes.subarray(start + this.#last.head.length, end), isPartial };
+    }
+    const line = parseLogLine(bytes.subarray(start, end));
+    if (line !== undefined) this.#last = { line, head: bytes.subarray(start, end - line.bytes.length) };
+    return line;
+  }
+}
+
+function hasAt(bytes: Uint8Array, start: number, head: Uint8Array): boolean {
+  for (let at = 0; at < head.length; at++) if (bytes[start + at] !== head[at]) return false;
+  return true;
 }

@@ -38,7 +38,7 @@ test('pieces of a long line are one record at the time of the first; streams do 
     ['stdout', '2026-01-02T03:04:05.678901234Z', 'one two three\n'],
     ['stdout', '2026-01-02T03:04:05.678901234Z', 'rest'],
   ]);
-  expect(lines.map((line) => text(asWritten(line).record.bytes))).toEqual(['one ', 'err\n', 'two ', 'three\n', 'rest']);
+  expect(asWritten(lines).map((frame) => text(frame.bytes))).toEqual(['one ', 'err\n', 'two three\nrest']);
 });
 
 test('wherever the file is cut into reads, the same lines come out', () => {

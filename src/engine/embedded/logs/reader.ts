@@ -2,9 +2,10 @@ import { type FSWatcher, watch } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
 import { Refusal } from '../../../base/index.ts';
 import type { ContainerLogOptions, ContainerLogRecord } from '../../port/container.ts';
+import type { OutputFrame } from '../../port/exec.ts';
 import { parseTimeNs } from '../spec/time.ts';
 import { type LogFile, listLogFiles, openIfThere } from './files.ts';
-import { asWritten, type JoinedLine, LineJoiner } from './join.ts';
+import { asWritten, LineJoiner } from './join.ts';
 import { LineSplitter, type LogLine } from './line.ts';
 import { type LogPosition, logEnd } from './position.ts';
 
@@ -19,13 +20,6 @@ export interface LogSource {
   hasEnded(): boolean;
   /** Calls back once when `hasEnded` may have changed; returns how to take that back. */
   onEnd(wake: () => void): () => void;
-}
-
-export interface ReadOptions extends ContainerLogOptions {
-  /** Pieces of a line as they come, for attached clients. */
-  readonly asWritten?: boolean;
-  /** Begin here, with what was written later; `tail` has no effect then. */
-  readonly after?: LogPosition;
 }
 
 function timeOption(name: string, text: string | undefined): bigint | undefined {
@@ -46,13 +40,13 @@ async function* readFrom(file: FileHandle, offset: { at: number }, limit: number
   }
 }
 
-/** All lines of a log in order up to `end`; without one it goes on with what comes until the source has ended. */
+/** All lines of a log in order up to `end`, read by read; without one it goes on with what comes until the source has ended. */
 async function* lines(
   source: LogSource,
   start: LogPosition | undefined,
   end: LogPosition | undefined,
   signal: AbortSignal,
-): AsyncGenerator<LogLine> {
+): AsyncGenerator<readonly LogLine[]> {
   const alarm = end === undefined ? new Alarm(source, signal) : undefined;
   let splitter = new LineSplitter();
   let position: { file: FileHandle; known: LogFile; offset: { at: number } } | undefined;
@@ -75,12 +69,12 @@ async function* lines(
       if (position !== undefined) {
         const isEnd = position.known.inode === end?.inode;
         const limit = isEnd ? end.offset : Number.POSITIVE_INFINITY;
-        for await (const bytes of readFrom(position.file, position.offset, limit)) yield* splitter.push(bytes);
+        for await (const bytes of readFrom(position.file, position.offset, limit)) yield splitter.push(bytes);
         if (isEnd) return;
         const next = nextFile(files, position.known);
         if (next !== undefined) {
           // Nothing is written to a file after its successor is there; what came in between is read first.
-          for await (const bytes of readFrom(position.file, position.offset, limit)) yield* splitter.push(bytes);
+          for await (const bytes of readFrom(position.file, position.offset, limit)) yield splitter.push(bytes);
           await position.file.close();
           const file: FileHandle | undefined = await openIfThere(next.path);
           splitter = new LineSplitter();
@@ -217,7 +211,7 @@ async function recordEnds(file: FileHandle, { from, to, isLast }: Span, isWanted
  */
 export async function* readLog(
   source: LogSource,
-  options: ReadOptions,
+  options: ContainerLogOptions,
   signal: AbortSignal,
 ): AsyncGenerator<ContainerLogRecord> {
   const since = timeOption('since', options.since);
@@ -226,22 +220,34 @@ export async function* readLog(
     options[stream] && (since === undefined || atNs >= since) && (until === undefined || atNs <= until);
   if (options.tail === 0 && !options.follow) return;
   const start =
-    options.after ??
-    (options.tail === undefined || options.tail < 0
+    options.tail === undefined || options.tail < 0
       ? undefined
-      : await findTail(source.directory, options.tail, isWanted));
+      : await findTail(source.directory, options.tail, isWanted);
   // What is written while this reads comes after the last lines that were asked for.
-  let left = options.follow || options.after !== undefined || (options.tail ?? -1) < 0 ? undefined : options.tail;
+  let left = options.follow || (options.tail ?? -1) < 0 ? undefined : options.tail;
   // One who writes faster than this reads would never let it end.
   const end = options.follow ? undefined : await logEnd(source.directory);
   if (end === undefined && !options.follow) return;
   const joiner = new LineJoiner();
-  for await (const line of lines(source, start, end, signal)) {
-    if (until !== undefined && line.atNs > until && options.follow) break;
-    const record: JoinedLine | undefined = options.asWritten ? asWritten(line) : joiner.push(line);
-    if (record === undefined || !isWanted({ stream: line.stream, atNs: record.atNs })) continue;
-    yield record.record;
-    if (left !== undefined && !line.isPartial && --left === 0) return;
+  reading: for await (const read of lines(source, start, end, signal)) {
+    for (const line of read) {
+      if (until !== undefined && line.atNs > until && options.follow) break reading;
+      const record = joiner.push(line);
+      if (record === undefined || !isWanted({ stream: line.stream, atNs: record.atNs })) continue;
+      yield record.record;
+      if (left !== undefined && !line.isPartial && --left === 0) return;
+    }
   }
   for (const { record, atNs } of joiner.flush()) if (isWanted({ stream: record.stream, atNs })) yield record;
+}
+
+/** The output from `after` on, or all of it, as it was written: a prompt does not wait for its newline. Ends as `readLog` does. */
+export async function* readOutput(
+  source: LogSource,
+  { after, follow }: { readonly after: LogPosition | undefined; readonly follow: boolean },
+  signal: AbortSignal,
+): AsyncGenerator<OutputFrame> {
+  const end = follow ? undefined : await logEnd(source.directory);
+  if (end === undefined && !follow) return;
+  for await (const read of lines(source, after, end, signal)) yield* asWritten(read);
 }
