@@ -124,16 +124,18 @@ export class Rollout {
     const live = tasks.filter((task) => isLive(task) && !isLeaving(task));
     const result = live.length > 0 ? undefined : resultOf(view, service, tasks);
     const occupants = result === undefined ? live : [result];
-    if (occupants.length === 0) return;
     const isClean = (task: Task) => !isDirty(view, service, task);
     const made = newestOf(tasks.filter((task) => task.Internal.ByUpdate === true && isClean(task)));
-    if (made !== undefined && (this.pace.isOf(key, made.ID) || wasTried(made, service)))
+    // Given up with its node, it takes its share until that is committed: see `reachedBy`.
+    const mayStay = wasActive && made !== undefined && !isLive(made) && isLive(committed.get('task', made.ID) ?? made);
+    if (occupants.length === 0 && !mayStay) return;
+    if (made !== undefined && (mayStay || this.pace.isOf(key, made.ID) || wasTried(made, service)))
       this.pace.follow(key, made, reachedBy(made, live.filter(isClean), committed), wasActive);
     const clean = occupants.filter(isClean).length;
     if (live.length > 1) {
       this.handovers.add(key);
       this.#news.add(key);
-    } else if (clean === 0) {
+    } else if (clean === 0 && occupants.length > 0) {
       const isNext = !wasTried(made, service) && mayReplace(view, service, key);
       (isNext ? this.waiting : this.behind).add(key);
     }
