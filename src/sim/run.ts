@@ -104,6 +104,8 @@ class Settling {
       ...[...hosts.values()].map((host) => host.calmFrom / 1000),
     );
     if (nowMs < calmMs) return;
+    // Failures of what is seldom asked of an engine would come minutes later.
+    for (const { engine } of hosts.values()) engine.failNoMore();
     this.#bringBack();
     const missing = convergence(this.#world);
     this.#calmLooks = missing === undefined ? this.#calmLooks + 1 : 0;

@@ -118,6 +118,11 @@ export class SimulatedEngine implements Engine, ImageArchives {
     this.#failures.set(operation, waiting);
   }
 
+  /** Takes back what `failNext` has not brought about yet. */
+  failNoMore(): void {
+    this.#failures.clear();
+  }
+
   /** The machine goes down and comes back: nothing runs any more. */
   reboot(): void {
     this.setAvailability('down');

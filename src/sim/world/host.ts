@@ -53,6 +53,8 @@ export class Host {
   wallOffsetMs = 0;
   boots = 1;
   hasPower = true;
+  /** Set up anew, and no node of the cluster yet: it has no agent to start. */
+  isJoining = false;
   /** When its daemon was started last. */
   startedAt: Micros = 0;
   /** The faults that touch this machine are over at this time, as far as is known. */

@@ -30,6 +30,7 @@ export class Registrar {
   /** Soon; the machine is not calm until then. */
   admit(host: Host): void {
     const { timeline } = this.#options;
+    host.isJoining = true;
     host.disturb(timeline.now + JOIN_AFTER);
     timeline.after(JOIN_AFTER, () => this.#ask(host));
   }
@@ -57,7 +58,11 @@ export class Registrar {
         changes: [{ kind: 'put', table: 'node', object: nodeOf(host, now), newVersion: true }],
       };
     });
-    process.receive(birth).then(() => end(() => onJoined(host)), again);
+    const joined = () => {
+      host.isJoining = false;
+      onJoined(host);
+    };
+    process.receive(birth).then(() => end(joined), again);
     timeline.after(ANSWERED_WITHIN, again);
   }
 }

@@ -195,7 +195,7 @@ export class World {
 
   /** Starts the machine's daemon; again and again while its disk is full, as systemd would. */
   start(host: Host): void {
-    if (this.#daemons.has(host) || !host.hasPower) return;
+    if (this.#daemons.has(host) || !host.hasPower || host.isJoining) return;
     const { seed } = this.scenario;
     const daemon = new Daemon({
       host,
