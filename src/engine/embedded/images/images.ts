@@ -170,6 +170,8 @@ export class Images implements ImageSource {
     let SpaceReclaimed = 0;
     for (const id of prunable(this.#content, filters, this.#options.clock.now())) {
       if (this.#holds.isHeld(id) || !this.#content.state.images.has(id)) continue;
+      // Whether another engine uses it nobody knows here, and its next task would look for the name in vain.
+      if (this.#holds.mayBeHeld(id) && namesOf(this.#content.state, id).tags.length > 0) continue;
       const { removals, sizeBytes } = await this.#removeIfThere(id);
       ImagesDeleted.push(...removals);
       SpaceReclaimed += sizeBytes;

@@ -32,6 +32,14 @@ describe('daemons that share a store', () => {
     expect(first.list()[0]?.RepoTags).toEqual(['web:1', 'web:2']);
   });
 
+  test('prune no image that has a name: another one may use it', async () => {
+    const [first, second] = daemons;
+    await importAs(first, 'web:1', 'old');
+    const id = await importAs(first, 'web:1', 'new');
+    await second.prune(new Map([['dangling', ['false']]]));
+    expect(first.list().map(({ Id }) => Id)).toEqual([id]);
+  });
+
   test('lose nothing when all change the list at the same time', async () => {
     const names = Array.from({ length: 8 }, (_, at) => `image:${at}`);
     await Promise.all(names.map((name, at) => importAs(daemons[at % 2 === 0 ? 0 : 1], name, `body ${at % 3}`)));
