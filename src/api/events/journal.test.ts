@@ -7,12 +7,12 @@ import { eventMatches } from './event-filter.ts';
 import { EventJournal, MAX_QUEUED_EVENTS } from './journal.ts';
 import { eventWindow, parseUnixNanos } from './times.ts';
 
-function journalWith(clock = new ManualClock(1_000_000)) {
+function journalWith(clock = new ManualClock(1_000_000), readBarrier = () => Promise.resolve()) {
   let publish: (event: ApiEvent) => void = () => undefined;
   const none: Cancel = () => undefined;
   const ports = {
     clock,
-    swarm: { watchCommits: (_listener: (commit: Commit) => void) => none },
+    swarm: { watchCommits: (_listener: (commit: Commit) => void) => none, manager: () => ({ readBarrier }) },
     engineInfo: {
       watchEvents: (listener: typeof publish) => {
         publish = listener;
@@ -55,6 +55,16 @@ test('until ends the stream when its time has come', async () => {
   const next = events.next();
   clock.advance(1_000);
   expect((await next).done).toBe(true);
+});
+
+test('a manager that is behind ends no stream before it has what was committed until then', async () => {
+  const barrier = Promise.withResolvers<void>();
+  const { journal, publish } = journalWith(undefined, () => barrier.promise);
+  const { signal } = new AbortController();
+  const events = Array.fromAsync(journal.follow({ matches: all, since: 0n, until: 9_000_000_000n, signal }));
+  publish(event('late', 5_000));
+  barrier.resolve();
+  expect(await events).toEqual([event('late', 5_000)]);
 });
 
 test('a reader that falls behind is told instead of missing events', async () => {

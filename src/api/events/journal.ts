@@ -27,12 +27,14 @@ export interface FollowOptions {
 /** Collects the events of the cluster and of the engine and hands them to every reader. Nobody's reading holds up another. */
 export class EventJournal {
   readonly #clock: ApiPorts['clock'];
+  readonly #swarm: ApiPorts['swarm'];
   readonly #kept: ApiEvent[] = [];
   readonly #readers = new Set<Reader>();
   readonly #sources: Cancel[];
 
   constructor(ports: ApiPorts) {
     this.#clock = ports.clock;
+    this.#swarm = ports.swarm;
     const publish = (event: ApiEvent) => this.#publish(event);
     const engine = ports.engineInfo.watchEvents?.(publish);
     this.#sources = [
@@ -54,6 +56,7 @@ export class EventJournal {
     const onAbort = () => reader.wake();
     signal.addEventListener('abort', onAbort);
     this.#readers.add(reader);
+    let isLast = false;
     try {
       while (!signal.aborted) {
         for (let event = reader.queue.shift(); event !== undefined; event = reader.queue.shift()) {
@@ -61,8 +64,11 @@ export class EventJournal {
           if (matches(event)) yield event;
         }
         if (reader.isOverrun) throw new Unavailable('queue-full', { what: 'events', limit: MAX_QUEUED_EVENTS });
-        if (untilMs !== undefined && this.#clock.now() >= untilMs) return;
-        if (reader.queue.length === 0 && !signal.aborted) {
+        if (isLast) return;
+        isLast = untilMs !== undefined && this.#clock.now() >= untilMs;
+        // What another manager has acknowledged may still be on its way here. Without a leader the engine's events are all that there is.
+        if (isLast) await Promise.allSettled([this.#swarm.manager()?.readBarrier(signal)]);
+        else if (reader.queue.length === 0 && !signal.aborted) {
           await new Promise<void>((wake) => {
             reader.wake = wake;
           });
