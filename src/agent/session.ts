@@ -68,6 +68,8 @@ export interface ToldOfCluster {
   readonly managers: readonly RemoteManager[];
   readonly role: NodeRole;
   readonly trust?: Trust | undefined;
+  /** Of the manager that tells. */
+  readonly epoch?: number | undefined;
 }
 
 export interface SessionEnd {
@@ -89,6 +91,7 @@ export class Session {
   readonly #logs: LogPublisher;
   readonly #sets: CompleteSets;
   #id: string | undefined;
+  #epoch: number | undefined;
   #periodMs = RPC_TIMEOUT_MS;
   #batch = 0;
   /** The batch that waits for its acknowledgement; the next goes out after it. */
@@ -154,7 +157,7 @@ export class Session {
         this.#opened(message);
         return;
       case 'cluster':
-        this.#options.onTold(message);
+        this.#options.onTold({ ...message, epoch: this.#epoch });
         return;
       case 'heartbeatAck':
         this.#periodMs = message.heartbeatPeriodMs;
@@ -198,12 +201,13 @@ export class Session {
       return;
     }
     this.#id = sessionId;
+    this.#epoch = epoch;
     this.#periodMs = message.heartbeatPeriodMs;
     this.#alarms.disarm('answer');
     this.#onOpened();
     this.#options.log.info({ sessionId }, 'session opened');
     this.#options.onOpened(managers);
-    if (managers !== undefined && role !== undefined) this.#options.onTold({ managers, role, trust });
+    if (managers !== undefined && role !== undefined) this.#options.onTold({ managers, role, trust, epoch });
     this.#beat();
     this.#sendStatuses();
     this.#alarms.arm('description', DESCRIPTION_CHECK_MS, () => this.checkDescription());

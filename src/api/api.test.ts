@@ -39,6 +39,7 @@ function ports(): ApiPorts {
       manager: () => undefined,
       init: untouched,
       forceNewCluster: untouched,
+      hasLostManagers: untouched,
       join: untouched,
       leave: untouched,
       changeRoot: untouched,

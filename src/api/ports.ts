@@ -82,6 +82,8 @@ export interface SwarmControl {
   init(init: ResolvedInit, signal: AbortSignal): Promise<NodeId>;
   /** Has this manager go on as the only one of its swarm, with all that it knows; resolves with the node's id. */
   forceNewCluster(init: ResolvedInit, signal: AbortSignal): Promise<NodeId>;
+  /** Whether this member reaches no manager, and the token is of its own swarm: `join` then leads it back as the node that it is. */
+  hasLostManagers(token: string): boolean;
   join(join: ResolvedJoin, signal: AbortSignal): Promise<void>;
   /** Stops this node's tasks, removes their containers and erases the swarm's state here. */
   leave(signal: AbortSignal): Promise<void>;

@@ -18,4 +18,5 @@ export { LogServer, type ServeLogOptions } from './log-line/serve-log.ts';
 export { Manager, startManager } from './manager.ts';
 export type { ManagerOptions } from './manager-options.ts';
 export type { NewCertificate } from './membership/index.ts';
+export { epochAfter } from './take-over.ts';
 export { type ManagerLog, type NextTurn, nextTurn } from './turns.ts';

@@ -13,8 +13,8 @@ export interface ManagerOptions extends SnapshotWishes {
   readonly line: StoreLine;
   /** The first entry of a new swarm; of no effect where there is a cluster already. */
   readonly bootstrap?: Transaction;
-  /** Too many of the other managers are lost for good: this one goes on without them, from what it has. */
-  readonly isSurvivor?: boolean;
+  /** Too many of the other managers are lost for good: this one goes on without them, from what it has, in this epoch (`epochAfter`). */
+  readonly survivorEpoch?: number;
   /** What runs here; a test has others than this version. */
   readonly runs?: RucheVersion;
   readonly clock: Clock;

@@ -45,7 +45,7 @@ export async function startManager(options: ManagerOptions): Promise<Manager> {
   options.log.info({ index: store.index, ...log.found, term: log.leadership().term }, 'state recovered');
   const manager = new Manager(options, { store, storeClock, machine, log, members, removal, turn });
   try {
-    await manager.begin(options.bootstrap, options.isSurvivor);
+    await manager.begin(options.bootstrap, options.survivorEpoch);
   } catch (error) {
     await manager.stop();
     throw error;
@@ -136,7 +136,7 @@ export class Manager {
   }
 
   /** Called by `startManager`: writes the first entry where there is none, and takes up leading. */
-  async begin(bootstrap: Transaction | undefined, isSurvivor = false): Promise<void> {
+  async begin(bootstrap: Transaction | undefined, survivorEpoch?: number): Promise<void> {
     // With others there is nothing to begin, and they tell what there is. Alone it leads at once.
     const isAlone = this.#members.isAlone();
     if (isAlone) await this.#untilItLeads();
@@ -146,7 +146,7 @@ export class Manager {
       const { applied } = await this.#proposer.submit(bootstrap, 'request');
       assert(applied, 'nothing stands in the way of the first entry');
     }
-    if (isSurvivor) await this.#proposer.update((view, now) => takeOver(view, this.#nodeId, now));
+    if (survivorEpoch !== undefined) await this.#proposer.update((view) => takeOver(view, this.#nodeId, survivorEpoch));
     this.#leave.push(
       this.#store.onCommit((commit) => {
         this.#storeClock.noteApplied();

@@ -1,4 +1,4 @@
-import { entriesForSlowFollowers, snapshotInterval } from '../model/index.ts';
+import { entriesForSlowFollowers, oldSnapshots, snapshotInterval } from '../model/index.ts';
 import type { Store } from '../store/index.ts';
 import type { StoreMachine } from './log/store-machine.ts';
 import { type LinkedLog, openLinkedLog } from './log-line/linked-log.ts';
@@ -29,6 +29,7 @@ export async function openManagerLog(options: ManagerOptions, parts: Parts): Pro
     storeTime: storeClock.now(),
     snapshotInterval: snapshotInterval(spec()),
     entriesForSlowFollowers: entriesForSlowFollowers(spec()),
+    oldSnapshots: oldSnapshots(spec()),
     isSnapshotWanted: isSnapshotWanted?.() === true,
   });
   const log = await openLinkedLog({ line, machine, clock, nextTurn, pulse, onFatal, onRemoved, onSnapshot });

@@ -43,7 +43,7 @@ function start(network: TestNetwork, nodeId: string, starting: Starting = {}): P
     line: lineToLog({ wal, recovered: wal.recovered(), ...parts }),
     ...(begins ? { bootstrap: bootstrap(bootstrapInput()) } : {}),
     ...(onRemoved === undefined ? {} : { onRemoved }),
-    isSurvivor,
+    ...(isSurvivor && { survivorEpoch: 2 }),
     clock: own,
     random,
     log: new MemoryLog(),

@@ -3,16 +3,19 @@ import { concernsMembers } from '../control/index.ts';
 import type { Node, NodeId } from '../model/index.ts';
 import type { Change, Transaction, View } from '../store/index.ts';
 
+/** The epoch that a survivor begins. By the second of the wall clock: one state may be taken up again more than once, and the last one counts. */
+export function epochAfter(epoch: number, now: Instant): number {
+  return Math.max(epoch + 1, Math.floor(now / 1_000));
+}
+
 /**
  * What the survivor of a lost majority writes before it decides anything else. With a new epoch no agent listens to a former manager any more,
  * and those that come back find that they are workers.
  */
-export function takeOver(view: View, survivor: NodeId, now: Instant): Transaction {
+export function takeOver(view: View, survivor: NodeId, Epoch: number): Transaction {
   const cluster = view.cluster();
   assert(cluster, 'a manager that survives has the state of its cluster');
   const { Internal } = cluster;
-  // By the second: one state may be taken up again more than once, and the last one counts.
-  const Epoch = Math.max(Internal.Epoch + 1, Math.floor(now / 1_000));
   const changes: Change[] = [
     { kind: 'put', table: 'cluster', object: { ...cluster, Internal: { ...Internal, Epoch } } },
   ];

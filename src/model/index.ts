@@ -205,6 +205,7 @@ export {
   defaultSwarmSpec,
   entriesForSlowFollowers,
   heartbeatPeriodMs,
+  oldSnapshots,
   snapshotInterval,
   taskHistoryLimit,
 } from './swarm/settings.ts';

@@ -47,6 +47,7 @@ export {
   networkDetach,
   networkFind,
   networksKnown,
+  nodeTwin,
   raftMessages,
   raftSnapshot,
   type TaskLogsRequest,

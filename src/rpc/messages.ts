@@ -139,6 +139,7 @@ export type ManagerMessage =
   /** The machine is a node now: it opens its session next, on a connection of its own. */
   | {
       readonly kind: 'joined';
+      readonly epoch?: number;
       readonly nodeId: NodeId;
       /** What the node's address is taken for, without port. */
       readonly address: string;

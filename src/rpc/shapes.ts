@@ -206,13 +206,16 @@ export const agentMessageShapes: Readonly<Record<string, Shape>> = {
 
 export const managerMessageShapes: Readonly<Record<string, Shape>> = {
   trust: object({ version: oneOf(1), rootCertificate: text }),
-  joined: object({
-    nodeId: filledText,
-    address: text,
-    certificate: filledText,
-    rootCertificates: list(filledText, 16),
-    managers,
-  }),
+  joined: object(
+    {
+      nodeId: filledText,
+      address: text,
+      certificate: filledText,
+      rootCertificates: list(filledText, 16),
+      managers,
+    },
+    { epoch: count },
+  ),
   joinRefused: object({ why: oneOf('token', 'other'), text }),
   session: object(
     { version: oneOf(1), sessionId: filledText, heartbeatPeriodMs: count },

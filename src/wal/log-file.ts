@@ -52,10 +52,15 @@ export interface WriteAheadLog {
    */
   reserve(sizeBytes: number): Promise<void>;
   /**
-   * Writes a snapshot durably, then drops older ones and the segments that hold only entries at or below `keepAfter`. Appends go on
+   * Writes a snapshot durably, then drops older ones but for the `keepOld` newest, and the segments that hold only entries at or below `keepAfter`. Appends go on
    * meanwhile. Rejects with `log-disk-full` when there is no room; the log is as before then.
    */
-  writeSnapshot(mark: SnapshotMark, chunks: AsyncIterable<Uint8Array>, keepAfter: number): Promise<void>;
+  writeSnapshot(
+    mark: SnapshotMark,
+    chunks: AsyncIterable<Uint8Array>,
+    keepAfter: number,
+    keepOld?: number,
+  ): Promise<void>;
   /**
    * The same for a snapshot that another member sent: in one step it takes the place of all records, also of those after it, which are of
    * another history. Records must not be appended from the end of `chunks` on until this resolves; a hard state may. When `chunks` throws a

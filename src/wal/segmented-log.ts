@@ -203,11 +203,16 @@ export class SegmentedLog implements SealedLog {
     return await olderKeyIsNeeded(this.#options.disk, key);
   }
 
-  async writeSnapshot(mark: SnapshotMark, chunks: AsyncIterable<Uint8Array>, keepAfter: number): Promise<void> {
+  async writeSnapshot(
+    mark: SnapshotMark,
+    chunks: AsyncIterable<Uint8Array>,
+    keepAfter: number,
+    keepOld = 0,
+  ): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
     assert(keepAfter <= mark.index, 'entries after the snapshot are kept', { keepAfter, index: mark.index });
     await this.#writeSnapshot('snapshot.tmp', mark, chunks, () => Promise.resolve());
-    await this.#dropOlder(mark.index, keepAfter);
+    await this.#dropOlder(mark.index, keepAfter, keepOld);
   }
 
   async installSnapshot(mark: SnapshotMark, chunks: AsyncIterable<Uint8Array>): Promise<void> {
@@ -247,12 +252,10 @@ export class SegmentedLog implements SealedLog {
     }
   }
 
-  async #dropOlder(snapshot: number, keepAfter: number): Promise<void> {
+  async #dropOlder(snapshot: number, keepAfter: number, keepOld = 0): Promise<void> {
     const { disk } = this.#options;
-    for (const name of await disk.list()) {
-      const index = snapshotIndex(name);
-      if (index !== undefined && index < snapshot) await disk.remove(snapshotName(index));
-    }
+    const older = (await disk.list()).flatMap((name) => snapshotIndex(name) ?? []).filter((index) => index < snapshot);
+    for (const index of older.sort((a, b) => b - a).slice(keepOld)) await disk.remove(snapshotName(index));
     for (let [oldest] = this.#older; oldest !== undefined && oldest.lastIndex <= keepAfter; [oldest] = this.#older) {
       // The newest durable batch has the hard state: its segment stays, whatever it holds besides. Appends go on, so look each time.
       if (this.#older.length === 1 && !this.#hasDurableBatch) return;

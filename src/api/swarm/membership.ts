@@ -38,7 +38,8 @@ export async function initSwarm(ports: ApiPorts, exchange: Exchange): Promise<An
 /** `POST /swarm/join`. */
 export async function joinSwarm(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
   const sent: SwarmJoinRequest = await readDocument(exchange, swarmJoinRequestSchema, MAX_SPEC_BYTES);
-  if (ports.swarm.membership().kind !== 'inactive') throw new Refusal('already-in-swarm');
+  const isMember = ports.swarm.membership().kind !== 'inactive';
+  if (isMember && !ports.swarm.hasLostManagers(sent.JoinToken ?? '')) throw new Refusal('already-in-swarm');
   requireListenAddress(sent);
   if ((sent.RemoteAddrs ?? []).length === 0) throw new Refusal('remote-address-missing');
   const addresses = resolveAddresses(sent, ports.swarm.interfaces(), false);

@@ -47,6 +47,11 @@ export const rpcErrors = {
     text: ({ nodeId, address, other }) =>
       `two machines are node ${nodeId}, at ${other} and at ${address}: one of them is a copy. Run "docker swarm leave --force" on it and join it again`,
   },
+  'session-of-twin': {
+    kind: 'unavailable',
+    text: ({ nodeId }) =>
+      `node ${nodeId} has a session with another manager. If this machine was just restarted that ends by itself; if it is a copy of another, run "docker swarm leave --force" on it and join it again`,
+  },
   'peer-removed': {
     kind: 'forbidden',
     text: ({ nodeId }) => `node ${nodeId} is not part of this swarm any more`,

@@ -11,6 +11,8 @@ export interface ThreadStart {
   readonly clusterId: ClusterId;
   readonly isFounder: boolean;
   readonly isSurvivor: boolean;
+  /** See `EpochFence`. */
+  readonly epoch?: number | undefined;
   readonly listen: { readonly host: string; readonly port: number };
   readonly logDirectory: string;
   readonly dataKey: Uint8Array;

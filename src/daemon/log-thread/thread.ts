@@ -69,7 +69,7 @@ class ThreadBody {
   }
 
   async run(): Promise<void> {
-    const { ports, nodeId: id, isFounder, isSurvivor } = this.#start;
+    const { ports, nodeId: id, isFounder, isSurvivor, epoch } = this.#start;
     // Before the log is opened: a port that is taken is to be told before anything is written.
     try {
       this.#listener = await this.#listen();
@@ -78,12 +78,13 @@ class ThreadBody {
       return;
     }
     this.#orders.post({ kind: 'listening' });
-    const transport = peerTransport(this.#peers, (by) => this.#orders.post({ kind: 'forbidden', by }));
+    const onForbidden = (by: string) => this.#orders.post({ kind: 'forbidden', by: by as NodeId });
+    const transport = peerTransport(this.#peers, onForbidden);
     const line: ConstructorParameters<typeof LogServer>[0]['line'] = portLine(ports.log);
     try {
       const { log: wal, recovered } = await this.#openLog();
       this.#wal = wal;
-      const common = { clock, random: systemRandom, nextTurn, log: this.#notes };
+      const common = { clock, random: systemRandom, nextTurn, log: this.#notes, epoch, onLaterEpoch: onForbidden };
       this.#server = new LogServer({ ...common, line, id, wal, recovered, transport, isFounder, isSurvivor });
     } catch (error) {
       line.post({ kind: 'not-opened', error: sentError(error) });

@@ -13,7 +13,7 @@ import {
   trustedRoots,
   writeKeyFile,
 } from '../../ca/index.ts';
-import { managerNode } from '../../manager/index.ts';
+import { epochAfter, managerNode } from '../../manager/index.ts';
 import { certificateExpiryMs, levelRefusal, type NodeId, newId, timestamp } from '../../model/index.ts';
 import { Store, snapshotSlices } from '../../store/index.ts';
 import { DATA_KEY_BYTES, openLog, openNodeDisk } from '../../wal/index.ts';
@@ -134,6 +134,7 @@ async function writeState(directory: SwarmDirectory, store: Store, options: Rest
     role: 'manager',
     ...place,
     isSurvivor: true,
+    epoch: epochAfter(cluster.Internal.Epoch, wall.now()),
     managers: [],
   });
 }

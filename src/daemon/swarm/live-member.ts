@@ -1,17 +1,15 @@
-import { rm } from 'node:fs/promises';
 import { type Agent, createAgent, type ToldOfCluster } from '../../agent/index.ts';
-import { type Cancel, type Instant, messageOf, Unavailable } from '../../base/index.ts';
+import { type Instant, messageOf, Unavailable } from '../../base/index.ts';
 import type { ContainerLogOptions, ContainerLogRecord } from '../../engine/index.ts';
 import type { Manager, NewCertificate } from '../../manager/index.ts';
 import type { NodeId, NodeRole, Task } from '../../model/index.ts';
 import { agentTransport, certificateRenew, type Peers, type RemoteManager } from '../../rpc/index.ts';
-import type { Transaction } from '../../store/index.ts';
 import { AgentWay } from './agent-way.ts';
 import { attachmentsOf } from './attachments.ts';
 import { fetchImage, serveImages } from './image-exchange.ts';
 import { KnownManagers } from './known-managers.ts';
 import type { LiveMemberOptions } from './live-member-options.ts';
-import { ManagerPart } from './manager-part.ts';
+import type { ManagerPart } from './manager-part.ts';
 import type { Member } from './member-file.ts';
 import type { MemberReport } from './member-report.ts';
 import { asConfigured, dataPathOf, withInternal } from './node-description.ts';
@@ -20,22 +18,16 @@ import { judgeAsNode } from './node-judges.ts';
 import { openPeers } from './node-peers.ts';
 import { Renewer } from './renewer.ts';
 import { resign, resignElsewhere } from './resign.ts';
+import { RoleFollower } from './role-follower.ts';
 import { serveNodes } from './serve-nodes.ts';
-import { awaited } from './start-retry.ts';
 import { agentBasics, endTasks } from './take-down.ts';
 import { remoteTaskOutput } from './task-output.ts';
+import { waitUntil } from './wait.ts';
+import { isTokenOf, managerAt } from './way-back.ts';
 import { withPort } from './with-port.ts';
 
-/** Until a manager part that did not start is tried again, ms. */
-const PROMOTION_RETRY_MS = 5_000;
-/** The nodes' roles follow those who left the log: for so long, ms, a node that did may still be told that it is a manager. */
-const DISMISSAL_MS = 3_000;
-
-/**
- * What a manager may be behind, ms, that tells a node to be a worker: where the node's own state says otherwise it waits for so long for
- * another word. A log that others count on must not be deleted for what was true before.
- */
-const DOUBT_MS = 6_000;
+/** What the manager that a node is told to return to may take to let it in, ms. */
+const RETURN_TIMEOUT_MS = 15_000;
 
 /** Between two questions to managers for whom this node is none, ms: each costs its agent a session. */
 const ASK_REST_MS = 30_000;
@@ -51,20 +43,13 @@ export class LiveMember {
   readonly #peers: Peers;
   readonly #way: AgentWay;
   readonly #renewer: Renewer;
+  readonly #roles: RoleFollower;
   #member: Member;
   #agent: Agent | undefined;
-  #part: ManagerPart | undefined;
-  #toldRole: NodeRole | undefined;
   /** For the renewer, as the cluster said last. */
   #wanted: Parameters<Renewer['told']> | undefined;
-  /** Since when its role is that. */
-  #toldAt: Instant = Number.NEGATIVE_INFINITY;
-  /** When the managers went on without this one. */
-  #dismissedAt: Instant = Number.NEGATIVE_INFINITY;
   #askedAt: Instant = Number.NEGATIVE_INFINITY;
-  /** Changes of the role, one after the other. */
-  #following: Promise<void> = Promise.resolve();
-  #cancelRetry: Cancel = () => undefined;
+  #onTold: (() => void) | undefined;
   #isEnding = false;
 
   private constructor(options: LiveMemberOptions, identity: NodeIdentity) {
@@ -90,6 +75,20 @@ export class LiveMember {
       hasOthers: () => this.#known.hasOthers,
     });
     this.#renewer = new Renewer({ ...context, identity, ask: (request) => this.#askForCertificate(request) });
+    this.#roles = new RoleFollower({
+      context,
+      directory: options.directory,
+      identity,
+      peers: this.#peers,
+      known: this.#known,
+      member: () => this.#member,
+      keep: (change) => this.#keep(change),
+      onCommit: options.onCommit,
+      onForbidden: (by) => this.#ask(by),
+      // What could not be renewed for want of a leader.
+      onCurrent: () => this.#part && this.#renewer.look(),
+      onDismissed: () => this.#wanted && this.#renewer.told(...this.#wanted),
+    });
     serveNodes(this.#peers, context, () => this.manager);
     serveImages(this.#peers, context.node, () => this.manager);
     identity.onChange((isRenewed) => this.#renewed(isRenewed));
@@ -103,8 +102,7 @@ export class LiveMember {
     const basics = await agentBasics(context, directory);
     const live = new LiveMember(options, await NodeIdentity.open(directory.keyFile, context.random, unlockKey));
     try {
-      if (member.role === 'manager') await live.#beginManaging(first);
-      else await live.#identity.unlock();
+      await live.#roles.begin(first);
       if (member.isSurvivor === true) await live.#keep({ isSurvivor: false });
       const agent = createAgent({
         ...basics,
@@ -155,12 +153,12 @@ export class LiveMember {
 
   /** The cluster has made a worker of this manager, which it becomes as soon as its part in managing has ended. */
   get isDemoted(): boolean {
-    return this.#toldRole === 'worker' && this.#member.role === 'manager';
+    return this.#roles.toldRole === 'worker' && this.#member.role === 'manager';
   }
 
   /** What the cluster counts on, also before its manager part has started. */
   get role(): NodeRole {
-    return this.#toldRole === 'manager' ? 'manager' : this.#member.role;
+    return this.#roles.toldRole === 'manager' ? 'manager' : this.#member.role;
   }
 
   /** All of the cluster, as last told. */
@@ -195,9 +193,44 @@ export class LiveMember {
     else yield* remoteTaskOutput(this.#peers, holder, { nodeId, taskId, options }, signal);
   }
 
+  /** Whether it has a session with no manager, and this token is one of its own swarm. */
+  hasLostManagers(token: string): boolean {
+    return !this.#hasSession && this.#part?.isCurrent !== true && isTokenOf(token, this.#identity.roots());
+  }
+
+  get #hasSession(): boolean {
+    return this.report().sessionProblem === undefined;
+  }
+
+  /** Goes to the manager at an address, as the node that it is. Rejects where none of its swarm is there; with `join-timeout` it goes on trying. */
+  async returnTo(address: string, signal: AbortSignal): Promise<void> {
+    const { context } = this.#options;
+    const found = await managerAt(address, this.#identity, context, signal);
+    const managers = [found, ...this.#known.all.filter(({ nodeId }) => nodeId !== found.nodeId)];
+    this.#known.learn(managers);
+    await this.#keep({ managers });
+    this.#known.prefer(found.nodeId);
+    this.#way.goElsewhere('this node was told where a manager is');
+    const end = await waitUntil({
+      clock: context.clock,
+      timeoutMs: RETURN_TIMEOUT_MS,
+      signal,
+      isSo: () => this.#hasSession,
+      watch: (look) => {
+        this.#onTold = look;
+        return () => {
+          this.#onTold = undefined;
+        };
+      },
+    });
+    signal.throwIfAborted();
+    if (end === 'late') throw new Unavailable('join-timeout');
+  }
+
   /** Ends this process's part; tasks run on. */
   async stop(): Promise<void> {
     this.#isEnding = true;
+    this.#roles.hold();
     await this.#agent?.stop();
     await this.#endControl();
     await this.#disconnect();
@@ -206,6 +239,7 @@ export class LiveMember {
   /** Ends all tasks as well. What decides goes first: nothing may be assigned any more while tasks are taken down. */
   async leave(): Promise<void> {
     this.#isEnding = true;
+    this.#roles.hold();
     await this.#resign();
     await this.#endControl();
     if (this.#agent !== undefined) await endTasks(this.#agent, this.#options.context);
@@ -222,9 +256,7 @@ export class LiveMember {
   async #endControl(): Promise<void> {
     this.#isEnding = true;
     this.#renewer.stop();
-    this.#cancelRetry();
-    await this.#following;
-    await this.#part?.stop();
+    await this.#roles.stop();
   }
 
   /** Comes last: who stops has last words. */
@@ -242,41 +274,8 @@ export class LiveMember {
     return { store: this.manager?.view(), isCurrent, isSettling: this.#part?.isSettling === true };
   }
 
-  /** Where there are other managers its agent goes to them as long as this part finds no port, or no room. */
-  async #beginManaging(first?: Transaction): Promise<void> {
-    try {
-      this.#part = await this.#startPart(first);
-    } catch (error) {
-      const missing = awaited(error);
-      if (missing === undefined || !this.#known.hasOthers) throw error;
-      const { log } = this.#options.context;
-      log.error({ error: messageOf(error) }, `this node manages nothing until ${missing}`);
-      this.#toldRole = 'manager';
-      this.#followLater(PROMOTION_RETRY_MS);
-    }
-  }
-
-  #startPart(first?: Transaction): Promise<ManagerPart> {
-    const { context, directory, onCommit } = this.#options;
-    return ManagerPart.start(context, {
-      member: this.#member,
-      directory,
-      identity: this.#identity,
-      peers: this.#peers,
-      managers: this.#known.all,
-      first,
-      onCommit,
-      keep: (change) => this.#keep(change),
-      onForbidden: (by) => this.#ask(by),
-      onRemoved: () => {
-        this.#dismissedAt = context.clock.now();
-        this.#toldRole = 'worker';
-        this.#toldAt = Number.NEGATIVE_INFINITY;
-        this.#follow();
-      },
-      // What could not be renewed for want of a leader.
-      onCurrent: () => this.#part && this.#renewer.look(),
-    });
+  get #part(): ManagerPart | undefined {
+    return this.#roles.part;
   }
 
   /** This node's manager, unless others know better. */
@@ -304,10 +303,10 @@ export class LiveMember {
     // Its sessions begin with its description, which names the issuer.
     this.#peers.renew();
     this.#way.reopen('this node has a new certificate');
-    this.#follow();
+    this.#roles.follow();
   }
 
-  #told({ managers, role, trust }: ToldOfCluster): void {
+  #told({ managers, role, trust, epoch }: ToldOfCluster): void {
     if (this.#isEnding) return;
     const warn = (event: string) => (error: unknown) =>
       this.#options.context.log.warn({ error: messageOf(error) }, event);
@@ -316,12 +315,11 @@ export class LiveMember {
       this.#keep({ managers }).catch(warn('managers not written down'));
     }
     this.#identity.trust(trust?.rootCertificates ?? []).catch(warn('root certificates not written down'));
-    if (role !== this.#toldRole) this.#toldAt = this.#options.context.clock.now();
-    this.#toldRole = role;
     this.#wanted = [role, trust?.wantedIssuer];
     // One that manages still would ask itself, and those who took its role would not know the answer.
     if (role === 'manager' || this.#part === undefined) this.#renewer.told(...this.#wanted);
-    this.#follow();
+    this.#roles.told(role, epoch);
+    this.#onTold?.();
   }
 
   /**
@@ -339,62 +337,5 @@ export class LiveMember {
   #keep(change: Partial<Member>): Promise<void> {
     this.#member = { ...this.#member, ...change };
     return this.#options.keep(this.#member);
-  }
-
-  #follow(): void {
-    this.#following = this.#following.then(() => this.#changeRole());
-  }
-
-  async #changeRole(): Promise<void> {
-    if (this.#isEnding || this.#toldRole === undefined) return;
-    const { clock, log } = this.#options.context;
-    try {
-      if (this.#toldRole === 'worker') {
-        const doubtMs = this.#isManagerByItsState() ? this.#toldAt + DOUBT_MS - clock.now() : 0;
-        if (doubtMs > 0) this.#followLater(doubtMs);
-        else await this.#dismiss();
-      } else if (this.#part === undefined && this.#identity.facts.role === 'manager') {
-        const waitMs = this.#dismissedAt + DISMISSAL_MS - clock.now();
-        if (waitMs > 0) this.#followLater(waitMs);
-        else await this.#promote();
-      }
-    } catch (error) {
-      log.error({ role: this.#toldRole, error: messageOf(error) }, 'role not taken up');
-      this.#followLater(PROMOTION_RETRY_MS);
-    }
-  }
-
-  #isManagerByItsState(): boolean {
-    const node = this.manager?.view().get('node', this.#member.nodeId);
-    return this.#part?.isCurrent === true && node?.Internal.Role === 'manager';
-  }
-
-  #followLater(delayMs: number): void {
-    this.#cancelRetry();
-    this.#cancelRetry = this.#options.context.clock.after(delayMs, () => this.#follow());
-  }
-
-  /** It begins with nothing: the other managers give it the log. */
-  async #promote(): Promise<void> {
-    const { directory, context } = this.#options;
-    if (this.#member.role === 'worker') await rm(directory.logDirectory, { recursive: true, force: true });
-    await this.#keep({ role: 'manager' });
-    this.#part = await this.#startPart();
-    context.log.info({}, 'this node is a manager now');
-  }
-
-  async #dismiss(): Promise<void> {
-    const part = this.#part;
-    if (part === undefined) return;
-    const { directory, context } = this.#options;
-    await part.stop();
-    this.#part = undefined;
-    // Resolves when the others have closed their connections, which nobody waits for.
-    void part.closeDoor();
-    await this.#identity.unlock();
-    await this.#keep({ role: 'worker' });
-    await rm(directory.logDirectory, { recursive: true, force: true });
-    context.log.info({}, 'this node is a worker now');
-    if (this.#wanted !== undefined) this.#renewer.told(...this.#wanted);
   }
 }

@@ -1,5 +1,5 @@
 import { type Cancel, type Clock, type Instant, messageOf } from '../../base/index.ts';
-import { type AskManager, type Manager, startManager } from '../../manager/index.ts';
+import { type AskManager, epochAfter, type Manager, startManager } from '../../manager/index.ts';
 import type { NodeId } from '../../model/index.ts';
 import { networksKnown, type Peers, type RemoteManager } from '../../rpc/index.ts';
 import type { Commit, Transaction } from '../../store/index.ts';
@@ -187,6 +187,7 @@ function startThread(
     clusterId: identity.facts.clusterId,
     isFounder: first !== undefined,
     isSurvivor,
+    epoch: member.epoch,
     listen: { host, port },
     logDirectory: directory.logDirectory,
     dataKey,
@@ -209,8 +210,8 @@ function openManager(
   { member, identity, first, onRemoved, peers }: ManagerPartOptions,
   { thread, onRestored }: Log,
 ): Promise<Manager> {
-  const { nodeId, isSurvivor = false } = member;
-  const begun = first === undefined ? { isSurvivor } : { bootstrap: first };
+  const { nodeId, isSurvivor = false, epoch = epochAfter(1, wall.now()) } = member;
+  const begun = { ...(first && { bootstrap: first }), ...(isSurvivor && { survivorEpoch: epoch }) };
   const snapshots = {
     // What is sealed with a key that stood on the disk in clear goes soon.
     isSnapshotWanted: () => identity.keys.olderDataKeys !== undefined,

@@ -1,8 +1,8 @@
 import { once } from 'node:events';
-import { access, writeFile } from 'node:fs/promises';
+import { access, cp, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { NodeId, NodeRole } from '../../model/index.ts';
 import { put, serviceObject } from '../../store/testing.ts';
 import { wallClock } from '../system.ts';
@@ -216,4 +216,35 @@ test('a machine that can not serve others joins as a worker, and not as a manage
   expect(first.manager()?.view().count('node')).toBe(1);
   await joinAs('worker', second, first, place.address, place);
   expect(second.membership()).toMatchObject({ kind: 'active', role: 'worker' });
+});
+
+test('a manager whose log is gone helps nobody to lead who lacks what it had acknowledged, and becomes a worker', async () => {
+  const { first, second, third } = await threeManagers();
+  const id = idOf(third);
+  await second.stop();
+  await create(third, 'acknowledged');
+  await third.stop();
+  await first.stop();
+  await rm(join(nodes.directory, 'node3', 'swarm', 'log'), { recursive: true });
+  const [behind, forgetful] = [await nodes.open('node2'), await nodes.open('node3')];
+  await expect(behind.manager()?.readBarrier()).rejects.toMatchObject({ code: 'no-leader' });
+
+  await nodes.open('node1');
+  await expect.poll(() => forgetful.membership(), PATIENCE).toMatchObject({ kind: 'active', role: 'worker' });
+  await give(behind, id, 'manager');
+  await expect.poll(() => has(forgetful, 'acknowledged'), PATIENCE).toBe(true);
+}, 120_000);
+
+test('of two machines that are one node the second is refused, and both are told', async () => {
+  const place = ownPlace();
+  const [first, worker] = [await nodes.open('node1'), await nodes.open('node2')];
+  await first.init(initAt(place), signal);
+  await joinAs('worker', worker, first, place.address);
+  const errors = vi.spyOn(nodes.logs.get('node2') ?? expect.unreachable('no log'), 'error');
+  for (const file of ['member.json', 'node.key'])
+    await cp(join(nodes.directory, 'node2', 'swarm', file), join(nodes.directory, 'copy', 'swarm', file));
+  const copy = await nodes.open('copy');
+  await expect.poll(() => copy.report()?.sessionProblem, PATIENCE).toContain('one of them is a copy');
+  await expect.poll(() => JSON.stringify(errors.mock.calls), PATIENCE).toContain('one of them is a copy');
+  expect(worker.report()?.sessionProblem).toBeUndefined();
 });

@@ -21,6 +21,12 @@ export interface Member {
   readonly dataPathHost?: string;
   /** Its swarm lost too many managers: this node is to go on as the only one, and has not begun to. */
   readonly isSurvivor?: boolean;
+  /** Of a manager: the epoch that its log is of. Absent where an earlier version began that. */
+  readonly epoch?: number | undefined;
+  /** Of a manager: its log has held the cluster's state. Should it be gone, the node has forgotten what it promised the others. */
+  readonly hasLog?: boolean;
+  /** The interface whose only address is the advertised one: when it gets another, the node moves with it. */
+  readonly advertiseInterface?: string | undefined;
   /** What its containers run on; absent where an earlier version made the member. */
   readonly engine?: Configuration['engine'];
   /** What its cluster used when this node managed it last, so that a start with a version that can't go on with it touches nothing. */
@@ -71,6 +77,9 @@ const checks: ReadonlyArray<readonly [keyof Member, (value: unknown) => boolean]
   ['listenPort', isPort],
   ['dataPathHost', (value) => value === undefined || isText(value)],
   ['isSurvivor', (value) => value === undefined || typeof value === 'boolean'],
+  ['epoch', (value) => value === undefined || Number.isSafeInteger(value)],
+  ['hasLog', (value) => value === undefined || typeof value === 'boolean'],
+  ['advertiseInterface', (value) => value === undefined || isText(value)],
   ['featureLevel', (value) => value === undefined || typeof value === 'number'],
   ['featureVersion', (value) => value === undefined || isText(value)],
   ['managers', (value) => value === undefined || (Array.isArray(value) && value.every(isManager))],

@@ -25,11 +25,14 @@ import { joinTransport, tlsNetwork } from '../../rpc/index.ts';
 import type { Transaction } from '../../store/index.ts';
 import { DATA_KEY_BYTES } from '../../wal/index.ts';
 import { splitAddress } from '../listen-address.ts';
+import { machineInterfaces } from './interfaces.ts';
 import { joinCluster } from './join.ts';
 import { listenProblem } from './listen-problem.ts';
 import type { MemberContext } from './member-context.ts';
 import type { Member } from './member-file.ts';
+import { interfaceOf } from './moved-member.ts';
 import { warnOfNarrowWay } from './narrow-way.ts';
+import { asConfigured, withInternal } from './node-description.ts';
 import { judgeByRoot } from './node-judges.ts';
 import { meansOf, peerBasics } from './node-peers.ts';
 import { remoteAddress } from './remote-address.ts';
@@ -42,6 +45,18 @@ export interface NewMember {
   readonly member: Member;
   readonly keys: NodeKeys;
   readonly first?: Transaction;
+}
+
+/** What a machine says of itself when it becomes a node. */
+export async function describeNew(
+  { node, configuration, version }: MemberContext,
+  { advertise }: Pick<ResolvedJoin, 'advertise'>,
+  signal: AbortSignal,
+): Promise<NodeDescription> {
+  const described = await node.engine.describe(signal);
+  const managerAddress = advertise && withPort(advertise.host, advertise.port);
+  const more = { version, managerAddress, network: node.network };
+  return { ...described, ...withInternal(asConfigured(configuration, described), more) };
 }
 
 /** What a new swarm begins with: its authority, this node's keys, and the first entry of its log. */
@@ -87,7 +102,13 @@ export async function newSwarm(
     // Older than anything that the cluster will say.
     ...(unlockKey !== undefined && { lock: { version: 0, unlockKey } }),
   };
-  const member = { ...addressesOf(nodeId, init), role: 'manager', engine: configuration.engine, managers: [] } as const;
+  const member = {
+    ...addressesOf(nodeId, init),
+    role: 'manager',
+    epoch: 1,
+    engine: configuration.engine,
+    managers: [],
+  } as const;
   return { member, keys, first };
 }
 
@@ -129,6 +150,7 @@ export async function joinedMember(
     role: certificateFacts(certificate)?.role ?? 'worker',
     ...(advertise === undefined && { isAddressSeen: true }),
     engine: configuration.engine,
+    epoch: joined.epoch,
     managers,
   };
   const identity = { nodeId, certificate, privateKey: signing.privateKey, rootCertificates };
@@ -136,8 +158,8 @@ export async function joinedMember(
 }
 
 /** A manager that is to go on as the only one of its swarm, at the place that it is given anew. */
-export function survivorOf({ dataPathHost: _former, ...member }: Member, place: ResolvedInit): Member {
-  return { ...member, ...addressesOf(member.nodeId, place), managers: [], isSurvivor: true };
+export function survivorOf({ dataPathHost: _former, ...member }: Member, place: ResolvedInit, epoch: number): Member {
+  return { ...member, ...addressesOf(member.nodeId, place), managers: [], isSurvivor: true, epoch };
 }
 
 /** Where a member is, as it was told when it became one. */
@@ -153,6 +175,7 @@ function addressesOf(nodeId: NodeId, { advertise, listen, dataPathHost }: Place)
   const addresses = {
     advertiseHost: advertise.host,
     advertisePort: advertise.port,
+    advertiseInterface: interfaceOf(advertise.host, machineInterfaces()),
     listenHost: listen.host,
     listenPort: listen.port,
   };

@@ -1,8 +1,16 @@
-import type { Clock, Random } from '../../base/index.ts';
+import { type Clock, messageOf, type Random } from '../../base/index.ts';
 import { clientOptions, type StoredIdentity, shownByPeer } from '../../ca/index.ts';
 import type { ManagerLog } from '../../manager/index.ts';
 import type { NodeId } from '../../model/index.ts';
-import { type Judge, Peers, type PeersOptions, type RefusalEvent, type TlsMeans, tlsNetwork } from '../../rpc/index.ts';
+import {
+  type Judge,
+  nodeTwin,
+  Peers,
+  type PeersOptions,
+  type RefusalEvent,
+  type TlsMeans,
+  tlsNetwork,
+} from '../../rpc/index.ts';
 
 export interface PeerContext {
   readonly clock: Clock;
@@ -58,5 +66,17 @@ export function openPeers(
 ): Peers {
   const network = tlsNetwork(meansOf(credentials, protocol), context.clock);
   const basics = { ...peerBasics(context), ...(soon && { soon }) };
-  return new Peers({ ...basics, nodeId, network, judge, addressOf, ...(learn && { learn }) });
+  const { log } = context;
+  const onRefused = (event: RefusalEvent): void => {
+    basics.onRefused(event);
+    if (event.code !== 'peer-twin' || event.nodeId === undefined) return;
+    peers
+      .call(event.nodeId, nodeTwin, { reason: event.reason })
+      .catch((error: unknown) =>
+        log.warn({ nodeId: event.nodeId, error: messageOf(error) }, 'node not told of its twin'),
+      );
+  };
+  const peers = new Peers({ ...basics, onRefused, nodeId, network, judge, addressOf, ...(learn && { learn }) });
+  peers.answer(nodeTwin, ({ reason }) => void log.error({ reason }, 'another machine says that it is this node'));
+  return peers;
 }

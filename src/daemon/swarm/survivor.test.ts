@@ -15,6 +15,8 @@ beforeEach(async () => {
 });
 afterEach(() => nodes.dispose());
 
+const service = (name: string) => put('service', serviceObject({ id: name, name, replicas: 0 }));
+
 function idOf(node: SwarmNode): NodeId {
   const membership = node.membership();
   return membership.kind === 'active' ? membership.nodeId : expect.unreachable(membership.kind);
@@ -57,7 +59,7 @@ test('one manager of three goes on alone; its workers come back by themselves, a
   expect(restarted.manager()?.view().cluster()?.Internal.Epoch).toBe(epoch);
 }, 180_000);
 
-test('former managers that found each other again become workers as soon as they reach the survivor', async () => {
+test('former managers that found each other again give up their logs as soon as they reach the survivor, also one that is promoted by then', async () => {
   const place = ownPlace();
   const first = await nodes.open('node1');
   await first.init(initAt(place), signal);
@@ -69,15 +71,42 @@ test('former managers that found each other again become workers as soon as they
   await Promise.all(others.map((other) => other.stop()));
   await expect.poll(() => first.manager()?.leader(), PATIENCE).toBeUndefined();
   await first.forceNewCluster(initAt(place), signal);
+  await change(first, (view) => {
+    const node = view.get('node', ids[1] ?? '') ?? expect.unreachable('no such node');
+    return [put('node', { ...node, Spec: { ...node.Spec, Role: 'manager' } }), service('kept')];
+  });
+  await expect.poll(reaches, PATIENCE).toEqual([undefined, 'unknown']);
   await first.stop();
 
   const again = [await nodes.open('node2'), await nodes.open('node3')];
   await expect
     .poll(() => again.map((other) => other.manager()?.leader() !== undefined), PATIENCE)
     .toEqual([true, true]);
+  for (const other of again.slice(1)) await change(other, () => [service('lost')]);
   const survivor = await nodes.open('node1');
   const roles = () => again.map((other) => other.membership()).map((is) => is.kind === 'active' && is.role);
-  await expect.poll(roles, PATIENCE).toEqual(['worker', 'worker']);
+  await expect.poll(roles, PATIENCE).toEqual(['worker', 'manager']);
+  const services = () =>
+    [survivor, again[1]].map((node) => [...(node?.manager()?.view().list('service') ?? [])].map(({ ID }) => ID));
+  await expect.poll(services, PATIENCE).toEqual([['kept'], ['kept']]);
   const states = () => ids.map((id) => survivor.manager()?.view().get('node', id)?.Status.State);
   await expect.poll(states, PATIENCE).toEqual(['ready', 'ready']);
 }, 180_000);
+
+test('a worker whose only manager has moved returns as the node that it is, once it is told where to', async () => {
+  const [before, after, foreign] = [ownPlace(), ownPlace(), ownPlace()];
+  const [first, worker, stranger] = [await nodes.open('node1'), await nodes.open('node2'), await nodes.open('other')];
+  await first.init(initAt(before), signal);
+  await stranger.init(initAt(foreign), signal);
+  await joinAs('worker', worker, first, before.address);
+  const id = idOf(worker);
+  await expect(joinAs('worker', worker, first, before.address)).rejects.toMatchObject({ code: 'already-in-swarm' });
+
+  await first.forceNewCluster(initAt(after), signal);
+  await expect(joinAs('worker', worker, stranger, foreign.address)).rejects.toMatchObject({ code: 'already-in-swarm' });
+  await expect(joinAs('worker', worker, first, foreign.address)).rejects.toMatchObject({ code: 'join-unreachable' });
+  await joinAs('manager', worker, first, after.address);
+  expect(worker.membership()).toMatchObject({ nodeId: id, role: 'worker', remoteManagers: [{ Addr: after.address }] });
+  await expect.poll(() => first.manager()?.view().get('node', id)?.Status.State, PATIENCE).toBe('ready');
+  expect(first.manager()?.view().count('node')).toBe(2);
+});

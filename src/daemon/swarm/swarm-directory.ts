@@ -36,6 +36,18 @@ export class SwarmDirectory {
     return join(this.path, 'log');
   }
 
+  /** Whether there is anything of a log. */
+  async hasLog(): Promise<boolean> {
+    return (await isThere(this.logDirectory)) && (await readdir(this.logDirectory)).length > 0;
+  }
+
+  /** Durably: what is begun there next must not find pieces of it after a crash. */
+  async removeLog(): Promise<void> {
+    if (!(await isThere(this.logDirectory))) return;
+    await rm(this.logDirectory, { recursive: true });
+    await syncDirectory(this.path);
+  }
+
   get agentFile(): string {
     return join(this.path, 'agent');
   }

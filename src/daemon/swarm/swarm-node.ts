@@ -2,8 +2,8 @@ import type { LogsPort, ResolvedInit, ResolvedJoin, SwarmControl, SwarmMembershi
 import { type Cancel, messageOf, Refusal, Unavailable } from '../../base/index.ts';
 import { changeRoot, changeUnlockKey, createJoinToken, parseJoinToken, writeKeyFile } from '../../ca/index.ts';
 import type { ContainerLogOptions, ContainerLogRecord } from '../../engine/index.ts';
-import type { Manager } from '../../manager/index.ts';
-import type { Cluster, NodeDescription, NodeId, SwarmSpec, Task } from '../../model/index.ts';
+import { epochAfter, type Manager } from '../../manager/index.ts';
+import type { Cluster, NodeId, SwarmSpec, Task } from '../../model/index.ts';
 import type { Commit } from '../../store/index.ts';
 import { machineInterfaces } from './interfaces.ts';
 import { LiveMember } from './live-member.ts';
@@ -11,8 +11,8 @@ import type { LiveMemberOptions } from './live-member-options.ts';
 import type { MemberContext } from './member-context.ts';
 import { type Member, readMember, writeMember } from './member-file.ts';
 import type { MemberReport } from './member-report.ts';
-import { joinedMember, type NewMember, newSwarm, placeOf, survivorOf } from './new-member.ts';
-import { asConfigured, withInternal } from './node-description.ts';
+import { asOfNow } from './moved-member.ts';
+import { describeNew, joinedMember, type NewMember, newSwarm, placeOf, survivorOf } from './new-member.ts';
 import { awaited, isDiskFull, StartRetry } from './start-retry.ts';
 import { SwarmDirectory } from './swarm-directory.ts';
 import { takeDown } from './take-down.ts';
@@ -102,7 +102,7 @@ export class SwarmNode implements SwarmControl, LogsPort {
   async init(init: ResolvedInit, signal: AbortSignal): Promise<NodeId> {
     return this.#exclusively('init', async () => {
       this.#refuseMember();
-      const prepare = async () => newSwarm(this.#options, init, await this.#describe(init, signal));
+      const prepare = async () => newSwarm(this.#options, init, await describeNew(this.#options, init, signal));
       const { nodeId } = await this.#become(prepare);
       await this.#untilReady(nodeId, signal);
       return nodeId;
@@ -112,13 +112,15 @@ export class SwarmNode implements SwarmControl, LogsPort {
   async forceNewCluster(init: ResolvedInit, signal: AbortSignal): Promise<NodeId> {
     return this.#exclusively('force-new-cluster', async () => {
       const running = this.#running;
-      if (running === undefined || this.manager() === undefined) throw new Refusal('manager-not-ready');
+      const cluster = this.manager()?.view().cluster();
+      if (running === undefined || cluster === undefined) throw new Refusal('manager-not-ready');
+      const epoch = epochAfter(Math.max(cluster.Internal.Epoch, running.member.epoch ?? 0), this.#options.wall.now());
       const { unlockKey } = running;
       await running.stop();
       this.#running = undefined;
       await this.#written;
       // Whatever happens from here on, the next start goes on with it.
-      await writeMember(this.#directory.memberFile, survivorOf(running.member, init));
+      await writeMember(this.#directory.memberFile, survivorOf(running.member, init, epoch));
       await this.#takeUp(unlockKey);
       if (this.#failure !== undefined) throw new Refusal('swarm-state-unusable', { reason: this.#failure });
       await this.#untilReady(running.member.nodeId, signal);
@@ -126,13 +128,20 @@ export class SwarmNode implements SwarmControl, LogsPort {
     });
   }
 
+  hasLostManagers(token: string): boolean {
+    return this.#running?.hasLostManagers(token) === true;
+  }
+
   async join(join: ResolvedJoin, signal: AbortSignal): Promise<void> {
     parseJoinToken(join.request.JoinToken ?? '');
     await this.#exclusively('join', async () => {
+      const { JoinToken = '', RemoteAddrs: [address = ''] = [] } = join.request;
+      if (this.#running?.hasLostManagers(JoinToken)) return await this.#running.returnTo(address, signal);
       this.#refuseMember();
       const { clock } = this.#options;
       const begun = clock.now();
-      const prepare = async () => joinedMember(this.#options, join, await this.#describe(join, signal), signal);
+      const prepare = async () =>
+        joinedMember(this.#options, join, await describeNew(this.#options, join, signal), signal);
       const { nodeId, role } = await this.#become(prepare);
       await this.#untilConnected(signal);
       const timeoutMs = begun + SAY_TIMEOUT_MS - clock.now();
@@ -224,7 +233,7 @@ export class SwarmNode implements SwarmControl, LogsPort {
   async #takeUp(unlockKey?: string): Promise<void> {
     try {
       const member = await readMember(this.#directory.memberFile);
-      if (member !== undefined) await this.#start(await this.#withEngine(member), { unlockKey });
+      if (member !== undefined) await this.#start(await asOfNow(member, this.#directory, this.#options), { unlockKey });
       else await this.#directory.setAside(this.#options.log);
       this.#failure = undefined;
       this.#isLocked = false;
@@ -242,14 +251,6 @@ export class SwarmNode implements SwarmControl, LogsPort {
       this.#options.log.error({ reason: this.#failure }, 'swarm state can not be used');
       if (missing !== undefined && !this.#isStopping) this.#retry.schedule(() => this.#tryAgain(unlockKey));
     }
-  }
-
-  /** Notes the engine of a member that was made before it was kept, so that a later start on another one is refused. */
-  async #withEngine(member: Member): Promise<Member> {
-    if (member.engine !== undefined) return member;
-    const noted: Member = { ...member, engine: this.#options.configuration.engine };
-    await writeMember(this.#directory.memberFile, noted);
-    return noted;
   }
 
   #tryAgain(unlockKey?: string): void {
@@ -352,14 +353,6 @@ export class SwarmNode implements SwarmControl, LogsPort {
     this.#exclusively('leave', stopTasks).catch((error: unknown) =>
       log.info({ reason: messageOf(error) }, 'not ended twice'),
     );
-  }
-
-  async #describe({ advertise }: Pick<ResolvedJoin, 'advertise'>, signal: AbortSignal): Promise<NodeDescription> {
-    const { node, configuration, version } = this.#options;
-    const described = await node.engine.describe(signal);
-    const managerAddress = advertise && withPort(advertise.host, advertise.port);
-    const more = { version, managerAddress, network: node.network };
-    return { ...described, ...withInternal(asConfigured(configuration, described), more) };
   }
 
   /** Resolves when a manager has let the node's agent in; rejects when that takes long, while the agent goes on trying. */

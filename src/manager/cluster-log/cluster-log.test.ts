@@ -330,3 +330,47 @@ test('what waits for a leader is told when the member stops', async () => {
   await reading;
   await expect(log.propose(entry(1))).rejects.toMatchObject({ code: 'manager-stopping' });
 });
+
+test('the logs of two epochs never meet, and the earlier one is told of the later', async () => {
+  const cluster = await clusterOf(['n1', 'n2', 'n3']);
+  const later = new Set<string>();
+  for (const { log } of cluster.members.values()) await cluster.outcome(log.close());
+  const survivor = await cluster.start('n1', cluster.get('n1').disk.killed(), false, { isSurvivor: true, epoch: 2 });
+  await cluster.outcome(survivor.log.readBarrier());
+  await cluster.outcome(survivor.log.propose(entry(1)));
+  for (const id of ['n2', 'n3'])
+    await cluster.start(id, cluster.get(id).disk.killed(), false, {
+      epoch: 1,
+      onLaterEpoch: (by) => later.add(`${id} ${by}`),
+    });
+  await cluster.pass(5_000);
+  for (const number of [7, 8]) await cluster.outcome(cluster.get('n2').log.propose(entry(number)));
+
+  await cluster.change('n1', 'n2', 'learner');
+  await cluster.pass(3_000);
+  expect(survivor.log.status().others).toMatchObject([{ id: 'n2', match: 0, isActive: false }]);
+  expect(nodes(cluster)).toEqual(['n1 1 at 1', 'n2 2 at 8', 'n3 2 at 8']);
+  expect([...later]).toEqual(['n2 n1']);
+
+  // The other one still counts on it, and asks for its vote.
+  await cluster.outcome(cluster.get('n2').log.close());
+  await cluster.start('n2', new SimulatedDisk(), false, { epoch: 2 });
+  await cluster.change('n1', 'n2', 'voter');
+  await cluster.pass(5_000);
+  expect(nodes(cluster)).toEqual(['n1 1 at 1', 'n2 1 at 1', 'n3 2 at 8']);
+  expect(cluster.get('n3').log.leadership().leader).toBeUndefined();
+});
+
+test('as many old snapshots stay as the cluster says, but none that is sealed with a key which is to go', async () => {
+  const cluster = new TestCluster({ interval: 2, slowFollowers: 0 });
+  let hasNewKey = false;
+  const wishes = { oldSnapshots: () => 2, isSnapshotWanted: () => hasNewKey };
+  const { log, disk } = await cluster.start('n1', new SimulatedDisk(), true, wishes);
+  await cluster.outcome(log.readBarrier());
+  const snapshots = async () => (await disk.list()).filter((name) => name.startsWith('snapshot-'));
+  for (let number = 1; number <= 12; number++) await cluster.outcome(log.propose(entry(number)));
+  expect(await snapshots()).toHaveLength(3);
+  hasNewKey = true;
+  await cluster.outcome(log.propose(entry(13)));
+  expect(await snapshots()).toHaveLength(1);
+});

@@ -19,7 +19,7 @@ import { Barriers } from './barriers.ts';
 import { CommitNews } from './commit-news.ts';
 import { DiskWriter } from './disk-writer.ts';
 import { handOver } from './hand-over.ts';
-import { Mail } from './mail.ts';
+import { type EpochFence, Mail } from './mail.ts';
 import { Proposals } from './proposals.ts';
 import { markOf, type persistedOf } from './records.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
@@ -32,7 +32,7 @@ export const TICK_MS = 100;
 /** Proposals without an outcome; more are refused. The proposer above has one on its way at a time. */
 const MAX_OPEN_PROPOSALS = 64;
 
-export interface ClusterLogOptions extends SnapshotWishes {
+export interface ClusterLogOptions extends SnapshotWishes, EpochFence {
   readonly id: MemberId;
   readonly wal: WriteAheadLog;
   readonly recovered: Recovered;
@@ -46,6 +46,7 @@ export interface ClusterLogOptions extends SnapshotWishes {
   /** Entries between two snapshots, and those kept before one for followers that are behind, as the cluster's settings say now. */
   readonly snapshotInterval: () => number;
   readonly entriesForSlowFollowers: () => number;
+  readonly oldSnapshots?: () => number;
   readonly snapshotBytes?: number;
   /** What another member proposes, as this leader writes it. */
   readonly adopt?: (command: Uint8Array) => Uint8Array;
@@ -221,6 +222,11 @@ export class ClusterLog implements ReplicatedLog {
   /** For people and metrics. */
   status(): Status {
     return this.#raft.status;
+  }
+
+  /** For how long its disk has taken nothing of what waits for it, ms: it hangs, or is full. */
+  get diskStalledMs(): number {
+    return this.#writer.stalledMs;
   }
 
   /** Begins a change of the members and returns its index; throws where it can't be made now. */

@@ -1,4 +1,4 @@
-import { type Clock, messageOf, Refusal } from '../../base/index.ts';
+import { type Clock, type Instant, messageOf, Refusal } from '../../base/index.ts';
 import type { PersistBatch } from '../../raft/index.ts';
 import type { HardState, LogRecord, WriteAheadLog } from '../../wal/index.ts';
 import type { ManagerLog } from '../turns.ts';
@@ -25,6 +25,8 @@ export class DiskWriter {
   readonly #options: DiskWriterOptions;
   #waiting: PersistBatch[] = [];
   #writing: Promise<void> | undefined;
+  /** Of the write that is under way. */
+  #begunAt: Instant = 0;
   readonly #rest: Rest;
 
   constructor(options: DiskWriterOptions) {
@@ -36,6 +38,11 @@ export class DiskWriter {
     if (batches.length === 0) return;
     this.#waiting.push(...batches);
     this.#writing ??= this.#writeAll();
+  }
+
+  /** For how long the write that is under way has been, ms; 0 without one. */
+  get stalledMs(): number {
+    return this.#writing === undefined ? 0 : this.#options.clock.now() - this.#begunAt;
   }
 
   /** Resolves when all that was handed over before is durable, or never will be. */
@@ -77,7 +84,8 @@ export class DiskWriter {
 
   /** False when this member ended before there was room. */
   async #append(records: readonly LogRecord[], hardState: HardState): Promise<boolean> {
-    const { wal, log } = this.#options;
+    const { wal, log, clock } = this.#options;
+    this.#begunAt = clock.now();
     for (let tries = 1; ; tries++) {
       try {
         await wal.append(records, hardState);

@@ -1,11 +1,22 @@
 import { messageOf, Refusal } from '../../base/index.ts';
 import type { MemberId, Message, Position } from '../../raft/index.ts';
 import type { ManagerLog } from '../turns.ts';
-import { decodeMessage, encodeMessage, type MemberMessage } from './message-codec.ts';
+import { decodeMessage, encodeMessage, type HeardMessage, type MemberMessage } from './message-codec.ts';
 import type { Proposals } from './proposals.ts';
 import type { MemberTransport } from './transport.ts';
 
-export interface MailOptions {
+/**
+ * Keeps apart the logs of a survivor and of the managers that it went on without. They share their beginning and differ in what is committed
+ * since: terms and indexes say nothing between the two.
+ */
+export interface EpochFence {
+  /** The epoch that this log is of. One that an earlier version began has none: it hears all, and all hear it. */
+  readonly epoch?: number | undefined;
+  /** For each message of a member of a later epoch: this log's time is over. */
+  readonly onLaterEpoch?: (from: MemberId) => void;
+}
+
+export interface MailOptions extends EpochFence {
   readonly id: MemberId;
   readonly transport: MemberTransport;
   readonly log: ManagerLog;
@@ -41,15 +52,16 @@ export class Mail {
   }
 
   receive(from: MemberId, bytes: Uint8Array): void {
-    const { id, log } = this.#options;
-    let message: MemberMessage;
+    const { id, log, epoch, onLaterEpoch } = this.#options;
+    let message: HeardMessage;
     try {
       message = decodeMessage(bytes, from, id);
     } catch (error) {
       log.warn({ from, error: messageOf(error) }, 'message of a manager not understood');
       return;
     }
-    this.#take(from, message);
+    if (epoch === undefined || message.epoch === undefined || message.epoch === epoch) this.#take(from, message);
+    else if (message.epoch > epoch) onLaterEpoch?.(from);
   }
 
   #take(from: MemberId, message: MemberMessage): void {
@@ -84,6 +96,6 @@ export class Mail {
 
   #post(to: MemberId, message: MemberMessage): void {
     const lane = message.kind === 'chunk' ? 'bulk' : 'control';
-    this.#options.transport.send(to, lane, encodeMessage(message));
+    this.#options.transport.send(to, lane, encodeMessage(message, this.#options.epoch));
   }
 }

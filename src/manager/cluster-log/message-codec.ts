@@ -11,6 +11,8 @@ export type MemberMessage =
   | ({ readonly kind: 'proposed'; readonly life: number; readonly ticket: number } & Position)
   | { readonly kind: 'refused'; readonly life: number; readonly ticket: number; readonly error: Refusal };
 
+export type HeardMessage = MemberMessage & { readonly epoch: number | undefined };
+
 interface Field {
   readonly write?: (value: unknown) => unknown;
   /** Throws where this is no such field. */
@@ -52,7 +54,11 @@ function record(fields: Readonly<Record<string, Field>>): Required<Field> {
     },
     read: (value) => {
       if (!Array.isArray(value) || value.length < known.length) throw new Error('fields are missing');
-      return Object.fromEntries(known.map(([name, { read }], at) => [name, read(value[at])]));
+      const values: Record<string, unknown> = {};
+      known.forEach(([name, { read }], at) => {
+        values[name] = read(value[at]);
+      });
+      return values;
     },
   };
 }
@@ -113,13 +119,15 @@ const kinds: ReadonlyArray<readonly [MemberMessage['kind'], Required<Field>]> = 
 ];
 const numbers = new Map(kinds.map(([kind], number) => [kind, number]));
 
-// message: | u8 format version | msgpack [ number of the kind, [ its fields ] ] |     the connection says from whom and to whom
+// message: | u8 format version | msgpack [ number of the kind, [ its fields ], epoch? ] |     the connection says from whom and to whom
 const FORMAT_VERSION = 1;
 const packr = new Packr({ useRecords: false, copyBuffers: true });
 
-export function encodeMessage(message: MemberMessage): Uint8Array {
+/** `epoch` is that of the sender's log, where it knows it. */
+export function encodeMessage(message: MemberMessage, epoch?: number): Uint8Array {
   const number = numbers.get(message.kind) ?? -1;
-  const body = packr.pack([number, kinds[number]?.[1].write(message)]);
+  const fields = kinds[number]?.[1].write(message);
+  const body = packr.pack(epoch === undefined ? [number, fields] : [number, fields, epoch]);
   const encoded = new Uint8Array(body.length + 1);
   encoded[0] = FORMAT_VERSION;
   encoded.set(body, 1);
@@ -127,15 +135,16 @@ export function encodeMessage(message: MemberMessage): Uint8Array {
 }
 
 /** Throws `message-version` or `message-malformed`: another version of Ruche, or none. */
-export function decodeMessage(encoded: Uint8Array, from: MemberId, to: MemberId): MemberMessage {
+export function decodeMessage(encoded: Uint8Array, from: MemberId, to: MemberId): HeardMessage {
   const version = encoded[0];
   if (version !== FORMAT_VERSION) throw new Refusal('message-version', { version, known: FORMAT_VERSION });
   try {
-    const [number, fields]: unknown[] = packr.unpack(encoded.subarray(1));
+    const [number, fields, told]: unknown[] = packr.unpack(encoded.subarray(1));
     const [kind, codec] = kinds[Number(count.read(number))] ?? [];
     if (codec === undefined) throw new Error(`no known kind: ${String(number)}`);
+    const epoch = told === undefined ? undefined : count.read(told);
     // The fields of the kind were read one by one.
-    return { kind, from, to, ...(codec.read(fields) as object) } as MemberMessage;
+    return { kind, from, to, epoch, ...(codec.read(fields) as object) } as HeardMessage;
   } catch (cause) {
     throw new Refusal('message-malformed', { at: 'message of a manager', problem: messageOf(cause), cause });
   }

@@ -6,7 +6,7 @@ import { SimulatedDisk } from '../../wal/simulated/index.ts';
 import { StoreMachine } from '../log/store-machine.ts';
 import { MemoryLog, settle } from '../testing.ts';
 import { nextTurn } from '../turns.ts';
-import { type ClusterLog, TICK_MS } from './cluster-log.ts';
+import { type ClusterLog, type ClusterLogOptions, TICK_MS } from './cluster-log.ts';
 import { openClusterLog } from './open-cluster-log.ts';
 import type { MemberLane, MemberListener, MemberTransport } from './transport.ts';
 
@@ -64,7 +64,12 @@ export class TestCluster {
     this.#limits = limits;
   }
 
-  async start(id: string, disk = new SimulatedDisk(), isFounder = id === 'n1'): Promise<TestMember> {
+  async start(
+    id: string,
+    disk = new SimulatedDisk(),
+    isFounder = id === 'n1',
+    more: Partial<ClusterLogOptions> = {},
+  ): Promise<TestMember> {
     const random = new SeededRandom(this.#seed++);
     const store = new Store();
     const machine = new StoreMachine(store, nextTurn);
@@ -86,6 +91,7 @@ export class TestCluster {
       nextTurn,
       log: notes,
       onFatal,
+      ...more,
     });
     const member = { log, store, machine, disk, fatal, notes };
     this.members.set(id, member);

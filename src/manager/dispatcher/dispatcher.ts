@@ -29,6 +29,9 @@ import { Withdrawals } from './withdrawals.ts';
 /** Connections, with a session or on the way to one. Each costs about 20 KB and its node's share of heartbeats. */
 export const MAX_CONNECTIONS = 12_000;
 
+/** Of what goes into the store; a kernel's has 36. */
+const MAX_BOOT_ID_CHARACTERS = 64;
+
 /** This manager's side of agent sessions. */
 export class Dispatcher {
   readonly #options: DispatcherOptions;
@@ -212,6 +215,7 @@ export class Dispatcher {
   #open(connection: ManagerConnection, peer: Peer, message: OpenSession): Session | undefined {
     const { view, random, log, managers, partTasks, fence } = this.#options;
     const { nodeId, description } = message;
+    const bootId = message.bootId.slice(0, MAX_BOOT_ID_CHARACTERS);
     const node = view.get('node', nodeId);
     if (!this.#isRunning) return refuse(connection, NO_CONTACT);
     if (peer.nodeId !== undefined && peer.nodeId !== nodeId)
@@ -219,12 +223,15 @@ export class Dispatcher {
     if (node === undefined) return refuse(connection, `node ${nodeId} is not part of this swarm any more`, fence());
     const tooOldOrNew = levelRefusal(view.cluster()?.Internal, rucheVersionOf(description));
     if (tooOldOrNew !== undefined) return this.#turnAway(connection, { ...peer, nodeId }, tooOldOrNew);
+    if (this.#states.hasTwin(node, bootId))
+      return this.#turnAway(connection, { ...peer, nodeId }, new Unavailable('session-of-twin', { nodeId }));
     if (!this.#registrations.mayOpen(nodeId))
       return this.#turnAway(connection, { ...peer, nodeId }, new Unavailable('sessions-too-many', { nodeId }));
     this.#sessions.get(nodeId)?.end(NEWER_SESSION, false);
     const session = new Session({
       id: newId(random),
       nodeId,
+      bootId,
       connection,
       description,
       address: message.address ?? peer.address,

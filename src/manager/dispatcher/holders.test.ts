@@ -137,3 +137,21 @@ test('a node whose daemon is stopped has time to come back, one that falls silen
   await settle();
   expect(node(store).Status.State).toBe('down');
 });
+
+test('a copy of a node gets no session with another manager while the first machine is heard', async () => {
+  const { store, clock, join, connect, managerOf } = setUp();
+  const first = await join();
+  const second = managerOf('other');
+  const come = async () => {
+    const copy = connect({}, second);
+    copy.open('node1', undefined, 'another boot');
+    await settle();
+    return copy;
+  };
+  expect((await come()).closed).toContain('if it is a copy of another');
+  expect([first.closed, node(store).Internal.Holder]).toEqual([undefined, 'manager']);
+  clock.advance(3_000);
+  await settle();
+  expect((await come()).closed).toBeUndefined();
+  expect(node(store).Internal.Holder).toBe('other');
+});

@@ -43,6 +43,14 @@ export class NodeStates {
     this.#absences.clear();
   }
 
+  /**
+   * Whether another machine is this node and has its session with another manager; one that holds both connections tells them apart by itself.
+   * A machine that was restarted is let in there, and everywhere once its silence was noticed.
+   */
+  hasTwin({ Internal: { Holder, BootID } }: Node, bootId: string): boolean {
+    return Holder !== undefined && Holder !== this.#self && BootID !== undefined && BootID !== bootId;
+  }
+
   /** The node as it should stand; `undefined` when it does, or is another manager's to write. */
   wanted(node: Node, session: Session | undefined): Node | undefined {
     if (session !== undefined) return withSession(node, session, this.#self);
@@ -63,7 +71,7 @@ function withSession(node: Node, session: Session, Holder: NodeId): Node | undef
     ...node,
     Description: session.description,
     Status: { State: 'ready', ...(Addr === undefined ? {} : { Addr }) },
-    Internal: { ...internal, SessionID: session.id, Holder },
+    Internal: { ...internal, SessionID: session.id, BootID: session.bootId, Holder },
   };
   return equalCanonical(wanted, node) ? undefined : wanted;
 }

@@ -16,6 +16,7 @@ import { factAt, factsOfNetwork } from './network-facts.ts';
 export interface SessionOptions {
   readonly id: string;
   readonly nodeId: NodeId;
+  readonly bootId: string;
   readonly connection: ManagerConnection;
   readonly description: NodeDescription;
   /** Where the node is reached, without port: as it says, or where its connection comes from. */
@@ -28,6 +29,7 @@ export interface SessionOptions {
 export class Session {
   readonly id: string;
   readonly nodeId: NodeId;
+  readonly bootId: string;
   readonly address: string | undefined;
   /** As the agent described its machine last. */
   description: NodeDescription;
@@ -55,9 +57,10 @@ export class Session {
   /** Of the last assignments sent; the next increment builds on it. */
   #fence: Fence | undefined;
 
-  constructor({ id, nodeId, connection, description, address, partTasks }: SessionOptions) {
+  constructor({ id, nodeId, bootId, connection, description, address, partTasks }: SessionOptions) {
     this.id = id;
     this.nodeId = nodeId;
+    this.bootId = bootId;
     this.description = description;
     this.address = address;
     this.#connection = connection;

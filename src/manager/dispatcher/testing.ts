@@ -32,8 +32,8 @@ export class FakeAgent {
     this.#connection.send(message);
   }
 
-  open(nodeId = 'node1', given = description): void {
-    this.send({ kind: 'openSession', version: 1, nodeId: nodeId as NodeId, description: given, bootId: 'boot' });
+  open(nodeId = 'node1', given = description, bootId = 'boot'): void {
+    this.send({ kind: 'openSession', version: 1, nodeId: nodeId as NodeId, description: given, bootId });
   }
 
   get sessionId(): string {

@@ -225,3 +225,18 @@ test('a store that is busy for 4 s keeps the lead, and finds what was committed 
   await pass(5_000);
   expect(second.log.leadership().leader).not.toBe('n1');
 });
+
+test.each([
+  'slow',
+  'full',
+] as const)('a leader whose disk stays %s hands over, where the others can elect without it', async (mood) => {
+  const three = await clusterOf(['n1', 'n2', 'n3']);
+  const two = await clusterOf(['n1', 'n2']);
+  for (const { wal, log } of [...three.slice(0, 1), ...two.slice(0, 1)]) {
+    wal.mood = mood;
+    void Promise.allSettled([log.propose(entry(1))]);
+  }
+  await pass(12_000);
+  expect(three[1]?.log.leadership().leader).toMatch(/n2|n3/);
+  expect(two[1]?.log.leadership().leader).toBe('n1');
+});

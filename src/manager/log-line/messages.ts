@@ -17,6 +17,7 @@ export interface Pulse {
   readonly storeTime: Instant;
   readonly snapshotInterval: number;
   readonly entriesForSlowFollowers: number;
+  readonly oldSnapshots?: number;
   readonly isSnapshotWanted: boolean;
 }
 

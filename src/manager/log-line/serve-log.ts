@@ -1,5 +1,5 @@
 import { type Cancel, type Instant, messageOf, Refusal, sentError, Unavailable } from '../../base/index.ts';
-import { isMember, type MemberId } from '../../raft/index.ts';
+import { isMember, type MemberId, type Status } from '../../raft/index.ts';
 import { entryAt } from '../../store/index.ts';
 import type { Recovered } from '../../wal/index.ts';
 import type { ClusterLog, ClusterLogOptions } from '../cluster-log/cluster-log.ts';
@@ -14,10 +14,14 @@ const SECOND_BEATS = 5;
 /** So many looks without a word of the store, 5 s, and it counts as stuck. Only looks count: after a pause of the machine both have slept. */
 const SILENT_BEATS = 25;
 
+/** A leader whose disk takes nothing for so long, ms, hands over: it commits with the disks of the others only until its backlog is full. */
+const DISK_STALL_MS = 5_000;
+
 type StoresOwn =
   | 'machine'
   | 'snapshotInterval'
   | 'entriesForSlowFollowers'
+  | 'oldSnapshots'
   | 'isSnapshotWanted'
   | 'onSnapshot'
   | 'isStuck'
@@ -88,6 +92,7 @@ export class LogServer {
         machine: this.#machine,
         snapshotInterval: () => told().snapshotInterval,
         entriesForSlowFollowers: () => told().entriesForSlowFollowers,
+        oldSnapshots: () => told().oldSnapshots ?? 0,
         isSnapshotWanted: () => told().isSnapshotWanted,
         onSnapshot: () => line.post({ kind: 'snapshot-written' }),
         isStuck: () => this.#silentBeats >= SILENT_BEATS,
@@ -181,18 +186,26 @@ export class LogServer {
       const hasOthers = status.others.length > 0;
       // Whoever leads acts on who can be reached; elsewhere it is for people.
       if (hasOthers || this.#beats % SECOND_BEATS === 0) this.#options.line.post({ kind: 'status', status });
-      if (hasOthers && this.#silentBeats % SILENT_BEATS === 0) this.#letGo(log);
+      if (!hasOthers) return;
+      if (this.#silentBeats % SILENT_BEATS === 0) this.#letGo(log, 'the store does not answer');
+      else if (this.#beats % SILENT_BEATS === 0 && log.diskStalledMs >= DISK_STALL_MS && othersCanElect(status))
+        this.#letGo(log, 'the disk takes nothing');
     });
   }
 
-  #letGo(log: ClusterLog): void {
+  #letGo(log: ClusterLog, why: string): void {
     const { log: notes } = this.#options;
     try {
       log.transferLeadership();
-      notes.warn({ silentMs: this.#silentBeats * BEAT_MS }, 'lead handed over: the store does not answer');
+      notes.warn({}, `lead handed over: ${why}`);
     } catch (error) {
       if (!(error instanceof Refusal)) throw error;
-      notes.warn({ reason: messageOf(error) }, 'the store does not answer, and nobody can take the lead');
+      notes.warn({ reason: messageOf(error) }, `${why}, and nobody can take the lead`);
     }
   }
+}
+
+/** Without the vote of this leader, which would have to be on its disk first. Where they can't, it at least serves reads. */
+function othersCanElect({ configuration: { voters }, others }: Status): boolean {
+  return others.filter(({ id, isActive }) => isActive && voters.includes(id)).length > voters.length / 2;
 }

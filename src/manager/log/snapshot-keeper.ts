@@ -28,6 +28,8 @@ export interface SnapshotKeeperOptions extends SnapshotWishes {
   readonly machine: StateMachine;
   /** Entries between two snapshots, as the cluster's settings say now. */
   readonly snapshotInterval: () => number;
+  /** How many stay beside the newest, unless files before it are in the way. */
+  readonly oldSnapshots?: () => number;
   /** Bytes of entries after which a snapshot is made sooner; `SNAPSHOT_BYTES` unless a test wants fewer. */
   readonly snapshotBytes?: number;
   readonly log: ManagerLog;
@@ -82,7 +84,8 @@ export class SnapshotKeeper {
         this.#entries += snapshotInterval();
         return;
       }
-      await wal.writeSnapshot(described, chunks, mark.index);
+      const { isSnapshotWanted, oldSnapshots } = this.#options;
+      await wal.writeSnapshot(described, chunks, mark.index, isSnapshotWanted?.() === true ? 0 : oldSnapshots?.());
       log.info({ index: mark.index }, 'snapshot written');
       onWritten?.(mark);
       this.#hasNoRoom = false;

@@ -119,7 +119,8 @@ export class Admission {
     const { ID: nodeId, Status } = node;
     const address = Status.Addr ?? '';
     const rootCertificates = trustedRoots(cluster);
-    return { kind: 'joined', nodeId, address, certificate, rootCertificates, managers: managers() };
+    const epoch = cluster.Internal.Epoch;
+    return { kind: 'joined', epoch, nodeId, address, certificate, rootCertificates, managers: managers() };
   }
 }
 

@@ -94,6 +94,8 @@ export interface NodeInternal extends InternalMeta {
   readonly Membership: 'accepted' | 'pending';
   /** The newest session of the node's agent, as long as nobody found it to be over. */
   readonly SessionID?: string;
+  /** Of the machine that opened its last session: a copy of that machine has another. */
+  readonly BootID?: string;
   /** The manager that holds that session, and says when the node is lost. */
   readonly Holder?: NodeId;
   /** Store time, ms, at which the node was found to be down; its tasks are given up for lost a day later. */

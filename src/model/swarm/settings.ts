@@ -34,6 +34,11 @@ export function entriesForSlowFollowers(spec: SwarmSpec): number {
   return Number(spec.Raft?.LogEntriesForSlowFollowers ?? 0);
 }
 
+/** Snapshots that managers keep on their disks beside the newest: `--max-snapshots`. */
+export function oldSnapshots(spec: SwarmSpec): number {
+  return Number(spec.Raft?.KeepOldSnapshots ?? 0);
+}
+
 /** The settings of a new swarm, before what init gives is laid over them. */
 export const defaultSwarmSpec: SwarmSpec = {
   Name: 'default',

@@ -187,6 +187,18 @@ export const networksKnown: CallMethod<NetworksChange, { readonly index: number 
   timeoutMs: 15_000,
 };
 
+/** To the machine that is connected as a node: a second one came as that node, and was refused. */
+export const nodeTwin: CallMethod<{ readonly reason: string }, undefined> = {
+  kind: 'call',
+  name: 'node.twin',
+  callers: ['manager'],
+  lane: 'control',
+  mostOpen: 1,
+  request: packed(object({ reason: text })),
+  answer: nothing,
+  timeoutMs: 5_000,
+};
+
 /** Every method of the cluster: who may call it, where it travels, how much of it there may be. */
 export const clusterMethods: readonly Method[] = [
   agentJoin,
@@ -194,6 +206,7 @@ export const clusterMethods: readonly Method[] = [
   agentOutput,
   certificateRenew,
   managerResign,
+  nodeTwin,
   networksKnown,
   networkFind,
   networkAttach,

@@ -70,6 +70,10 @@ export class OneNodeSwarm implements SwarmControl {
     return this.#membership.nodeId;
   }
 
+  hasLostManagers(): boolean {
+    return false;
+  }
+
   async join(join: ResolvedJoin): Promise<void> {
     parseJoinToken(join.request.JoinToken ?? '');
     throw new Refusal('not-built-yet', { what: 'joining a swarm' });

@@ -9,7 +9,7 @@ import type { NodeRole } from '../../../model/index.ts';
 import type { Change, View } from '../../../store/index.ts';
 import { parseConfiguration } from '../../configuration.ts';
 import type { NodeEngine } from '../../engines/node-engine.ts';
-import { createLog } from '../../log.ts';
+import { createLog, type Log } from '../../log.ts';
 import { Measures } from '../../metrics/measures.ts';
 import { systemClock, systemRandom, wallClock } from '../../system.ts';
 import { SwarmNode } from '../swarm-node.ts';
@@ -24,6 +24,7 @@ export class TestNodes {
   readonly directory: string;
   /** By hostname. */
   readonly engines = new Map<string, SimulatedEngine>();
+  readonly logs = new Map<string, Log>();
   readonly #opened: SwarmNode[] = [];
 
   private constructor(directory: string) {
@@ -50,12 +51,14 @@ export class TestNodes {
     };
     const stateDirectory = join(this.directory, hostname);
     await mkdir(stateDirectory, { recursive: true });
+    const log = createLog(process.env.TEST_LOG ?? 'silent');
+    this.logs.set(hostname, log);
     const swarm = await SwarmNode.open({
       configuration: { ...parseConfiguration(JSON.stringify({ hostname }), 'test'), stateDirectory },
       clock: systemClock(),
       wall,
       random: systemRandom,
-      log: createLog(process.env.TEST_LOG ?? 'silent'),
+      log,
       version: '0.0.0',
       node,
       measures,
