@@ -153,6 +153,7 @@ test('what a stray hand breaks is mended by itself', async () => {
       [nodes.namespace(1), 'ip route delete default'],
     ],
     [[nodes.namespace(1), 'nft flush ruleset']],
+    [[nodes.machine(1), 'nft flush chain inet ruche_networks way_out']],
   ];
   const isWhole = async () => {
     const compared = await nodes.compare(1);

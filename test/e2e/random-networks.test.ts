@@ -5,7 +5,7 @@ import { SeededRandom } from '../../src/base/index.ts';
 import { NetworkKernel, type NodePlan, planNode } from '../../src/network/index.ts';
 import { type Item, keyOf, textOf } from '../../src/network/plan/items.ts';
 import { knownNetworks, namespaceOf } from '../../src/network/plan/knowledge.ts';
-import { tableOf, tableText } from '../../src/network/plan/rules.ts';
+import { ruleLines, tableOf } from '../../src/network/plan/rules.ts';
 import { succeed } from './harness/command.ts';
 import { nodeIdOf, RandomNetworks } from './harness/random-networks.ts';
 
@@ -102,7 +102,7 @@ function rulesOf(plan: NodePlan) {
 /** How nft lists the planned rules where nothing was before: the kernel shows them in other words than it reads them. */
 async function rulesFresh(plan: NodePlan): Promise<readonly string[]> {
   const lines = rulesOf(plan).flatMap(({ family, rules }) => [
-    `nft -f - << 'END'\n${tableText(rules)}\nEND`,
+    `nft -f - << 'END'\n${ruleLines(undefined, rules).join('\n')}\nEND`,
     `nft -j list table ${tableOf(family)}`,
     'nft flush ruleset',
   ]);

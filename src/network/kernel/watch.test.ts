@@ -98,17 +98,19 @@ test('the address of the machine in the links of several tasks goes with one of 
 });
 
 /** A message of the kernel about a table of a family, or the end of a transaction. */
-function message(type: number, family = 0, name = ''): Buffer {
+function message(type: number, family = 0, name = '', sender = 1): Buffer {
   const header = Buffer.alloc(20);
   const text = Buffer.from(`${name}\0`);
   header.writeUInt32LE(header.length + text.length);
   header.writeUInt16LE(0xa00 | type, 4);
+  header.writeUInt32LE(sender, 12);
   header.writeUInt8(family, 16);
   return Buffer.concat([header, text, Buffer.alloc(3 - ((text.length + 3) % 4))]);
 }
 const crossings = ['', 'r-net-demo'];
-const [made, lost, end] = [0, 2, 15];
+const [made, lost, chainMade, ruleLost, end] = [0, 2, 3, 8, 15];
 const ours = 'ruche_networks';
+const signature = message(chainMade, 1, `${ours}\0by_ruche`);
 
 test('nothing is damage while we change things ourselves', async () => {
   const { clock, hear, looks, watch } = await setUp();
@@ -132,12 +134,20 @@ test('where rules are gone is looked first where all packets pass, and then ever
   expect(looks).toEqual([crossings, crossings, crossings, undefined]);
 });
 
-test('a table that is made anew, or that of others, is not lost; messages come in any pieces', async () => {
+test('what we change ourselves, or others in their tables, is no damage, and a single rule of ours is; messages come in any pieces', async () => {
   const { clock, looks, rules } = await setUp();
-  rules(Buffer.concat([message(lost, 1, ours), message(made, 1, ours), message(lost, 1, 'firewall'), message(end)]));
+  rules(
+    Buffer.concat([
+      message(lost, 1, ours),
+      message(made, 1, ours),
+      message(lost, 1, 'firewall', 2),
+      message(end, 0, '', 2),
+    ]),
+  );
+  rules(Buffer.concat([signature, message(end)]));
   clock.advance(10_000);
   expect(looks).toEqual([]);
-  for (const byte of Buffer.concat([message(made, 1, 'firewall'), message(lost, 7, ours), message(end)]))
+  for (const byte of Buffer.concat([message(made, 1, 'firewall'), message(ruleLost, 7, ours), message(end)]))
     rules(Buffer.of(byte));
   clock.advance(250);
   expect(looks).toEqual([crossings]);

@@ -4,7 +4,7 @@ import { MACHINE } from '../plan/names.ts';
 import type { NodePlan } from '../plan/plan.ts';
 import { eventOf, toldOf } from './events.ts';
 import type { RunOnText } from './kernel.ts';
-import { lostTables, RULES_MONITOR } from './rule-events.ts';
+import { changesByOthers, RULES_MONITOR } from './rule-events.ts';
 
 /** Runs a program that goes on; calls back for what it writes, and once when it has ended by itself. Gives what ends it. */
 export type Follow = (
@@ -44,7 +44,7 @@ export class KernelWatch {
   #namespaces: ReadonlyMap<number, string> = new Map();
   /** By namespace: the subjects that are not as planned. */
   readonly #damaged = new Map<string, Set<string>>();
-  /** Rules were lost, nobody knows where: it is looked first where the packets of all tasks pass, and then everywhere. */
+  /** Rules were lost or changed, nobody knows where: it is looked first where the packets of all tasks pass, and then everywhere. */
   #lostRules: 'crossings' | 'everywhere' | undefined;
   #isChanging = false;
   readonly #programs = new Map<readonly string[], Cancel>();
@@ -65,7 +65,7 @@ export class KernelWatch {
       this.#lookSoon();
     };
     this.#begin(MONITOR, () => byLine((line) => this.#hear(line)));
-    this.#begin(RULES_MONITOR, () => lostTables(onLost));
+    this.#begin(RULES_MONITOR, () => changesByOthers(onLost));
   }
 
   /** All that is planned is there: has the kernel tell also of the namespaces that are new. */

@@ -130,6 +130,7 @@ test('everything is made in six stages, balancers last', () => {
         "machine nft:     ip saddr @subnets masquerade",
         "machine nft:   }",
         "machine nft: }",
+        "machine nft: add chain inet ruche_networks by_ruche",
         "r-net-demo sh: [ ! -e /proc/sys/net/ipv4/ip_forward ] || echo 1 > /proc/sys/net/ipv4/ip_forward",
         "r-net-demo sh: [ ! -e /proc/sys/net/bridge/bridge-nf-call-iptables ] || echo 0 > /proc/sys/net/bridge/bridge-nf-call-iptables",
         "r-net-demo sh: [ ! -e /proc/sys/net/bridge/bridge-nf-call-ip6tables ] || echo 0 > /proc/sys/net/bridge/bridge-nf-call-ip6tables",
@@ -172,6 +173,7 @@ test('everything is made in six stages, balancers last', () => {
         "r-net-demo nft:     drop",
         "r-net-demo nft:   }",
         "r-net-demo nft: }",
+        "r-net-demo nft: add chain bridge ruche_networks by_ruche",
         "r-net-demo wait: link show dev tweb1",
         "r-net-demo wait: link show dev gw",
         "r-web1 nft: add table inet ruche_networks",
@@ -188,6 +190,7 @@ test('everything is made in six stages, balancers last', () => {
         "r-web1 nft:     meta l4proto { tcp, udp, sctp } ip6 daddr vmap @services6",
         "r-web1 nft:   }",
         "r-web1 nft: }",
+        "r-web1 nft: add chain inet ruche_networks by_ruche",
         "r-web1 wait: link show dev eth0",
       ],
     ]

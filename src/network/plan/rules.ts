@@ -23,6 +23,9 @@ export function tableOf(family: TableFamily): string {
   return `${family} ruche_networks`;
 }
 
+/** A chain without rules that each of our transactions adds, or adds again: by it they are told from those of others. */
+export const SIGNATURE = 'by_ruche';
+
 /** What `nft -f` makes the table of. Equal rules give equal text. */
 export function tableText({ family, sets, chains }: RuleSet): string {
   const lines = [
@@ -50,11 +53,16 @@ const compared = new WeakMap<RuleSet, WeakMap<RuleSet, readonly string[]>>();
  * among a thousand takes as long as one alone; none where nothing differs. `before`: what the table holds, where that is known.
  */
 export function ruleLines(before: RuleSet | undefined, after: RuleSet): readonly string[] {
-  if (before === undefined) return changeLines(before, after);
+  if (before === undefined) return signedLines(before, after);
   const known = compared.get(after) ?? new WeakMap<RuleSet, readonly string[]>();
-  const lines = known.get(before) ?? changeLines(before, after);
+  const lines = known.get(before) ?? signedLines(before, after);
   compared.set(after, known.set(before, lines));
   return lines;
+}
+
+function signedLines(before: RuleSet | undefined, after: RuleSet): readonly string[] {
+  const lines = changeLines(before, after);
+  return lines.length === 0 ? lines : [...lines, `add chain ${tableOf(after.family)} ${SIGNATURE}`];
 }
 
 function changeLines(before: RuleSet | undefined, after: RuleSet): readonly string[] {
