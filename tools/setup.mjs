@@ -27,6 +27,7 @@ const packages = {
   test: [
     ['docker.io', 'a Docker Engine and the docker CLI to test with', ['/usr/sbin/dockerd', '/usr/bin/dockerd']],
     ['busybox-static', 'content of the images that tests make', ['/bin/busybox', '/usr/bin/busybox']],
+    ['ethtool', 'tells the offloads of devices that tests compare', ['/usr/sbin/ethtool', '/sbin/ethtool']],
     ['zstd', 'makes layers that tests unpack', ['/usr/bin/zstd']],
   ],
   bench: [

@@ -1,6 +1,7 @@
+import type { ChildProcess } from 'node:child_process';
 import { ByHand } from '../dataplane/by-hand.ts';
 import { BusyNode } from '../dataplane/change.ts';
-import { type Load, requests, THROUGHPUT_PORT, throughput, untilServed } from '../dataplane/load.ts';
+import { type Load, latency, requests, serve, THROUGHPUT_PORT, throughput, untilServed } from '../dataplane/load.ts';
 import { type FirstAnswers, Newcomer } from '../dataplane/newcomer.ts';
 import { Product } from '../dataplane/product.ts';
 import type { Ways } from '../dataplane/ways.ts';
@@ -16,6 +17,8 @@ interface WayCase {
   readonly way: keyof Ways;
   /** None: how many bytes a connection carries. */
   readonly load?: Omit<Load, 'seconds'>;
+  /** How long a request takes, and not how many there are. */
+  readonly isLatency?: boolean;
 }
 
 const wayCases: readonly WayCase[] = [
@@ -27,7 +30,10 @@ const wayCases: readonly WayCase[] = [
   { name: 'mesh local connections', way: 'meshLocal', load: { isEachNew: true } },
   { name: 'mesh remote requests', way: 'meshRemote', load: {} },
   { name: 'mesh remote connections', way: 'meshRemote', load: { isEachNew: true } },
-  { name: 'mesh remote requests, one client', way: 'meshRemote', load: { connections: 1 } },
+  { name: 'overlay latency', way: 'overlay', load: { connections: 1 }, isLatency: true },
+  { name: 'vip latency', way: 'vip', load: { connections: 1 }, isLatency: true },
+  { name: 'mesh local latency', way: 'meshLocal', load: { connections: 1 }, isLatency: true },
+  { name: 'mesh remote latency', way: 'meshRemote', load: { connections: 1 }, isLatency: true },
 ];
 
 const SERVICES = [10, 100, 1_000];
@@ -49,23 +55,32 @@ async function* measureWays({ only = '', quick, signal, progress }: BenchOptions
   const wanted = wayCases.filter(({ name }) => name.includes(only));
   if (wanted.length === 0) return;
   const [product, floor] = [new Product(), new ByHand()];
+  const servers: ChildProcess[] = [];
   try {
     for (const one of [product, floor]) {
       await one.begin();
+      servers.push(...serve(one.stations.task));
       for (const way of [...Object.values(one.ways), { ...one.ways.overlay, port: THROUGHPUT_PORT }])
         await untilServed(way);
     }
-    for (const { name, way, load } of wanted) {
+    for (const { name, way, load, isLatency } of wanted) {
       progress(name);
       const seconds = quick ? 1 : SECONDS;
       const measure = ({ ways }: { readonly ways: Ways }) =>
-        load === undefined ? throughput(ways[way], seconds) : requests(ways[way], { ...load, seconds });
+        load === undefined
+          ? throughput(ways[way], seconds)
+          : (isLatency ? latency : requests)(ways[way], { ...load, seconds });
       const pair = { measure: () => measure(product), floor: () => measure(floor) };
       const { samples, floor: limits } = await alternate(quick ? QUICK_ROUNDS : ROUNDS, pair, signal);
       if (signal.aborted) return;
-      yield summarise({ bench: 'dataplane', case: name, unit: load === undefined ? 'MB/s' : '1/s' }, samples, limits);
+      yield summarise(
+        { bench: 'dataplane', case: name, unit: load === undefined ? 'MB/s' : isLatency ? 'ms' : '1/s' },
+        samples,
+        limits,
+      );
     }
   } finally {
+    for (const server of servers) server.kill('SIGKILL');
     await product.end();
     await floor.end();
   }

@@ -1,9 +1,7 @@
-import type { ChildProcess } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { readdir } from 'node:fs/promises';
 import { succeed } from '../../test/e2e/harness/command.ts';
-import { serve } from './load.ts';
-import { PUBLISHED, TARGET, type Ways } from './ways.ts';
+import { PUBLISHED, type Stations, TARGET, type Ways } from './ways.ts';
 
 const HOSTS = [1, 2] as const;
 type HostNumber = (typeof HOSTS)[number];
@@ -26,7 +24,6 @@ const mac = (kind: number, host: HostNumber) => `02:42:0a:4f:0${kind}:0${host}`;
  */
 export class ByHand {
   readonly #key = `ruche-hand${randomBytes(3).toString('hex')}`;
-  #servers: readonly ChildProcess[] = [];
 
   async begin(): Promise<void> {
     const all = HOSTS.flatMap((host) => [this.#machine(host), this.#sandbox(host), this.#task(host)]);
@@ -44,7 +41,10 @@ export class ByHand {
     );
     // What came in at the first machine goes back through it.
     await this.#ip(this.#sandbox(SERVER), [`route add ${outsider(CLIENT)} via ${gateway(CLIENT)} dev br0`]);
-    this.#servers = serve(this.#task(SERVER));
+  }
+
+  get stations(): Stations {
+    return { machine: this.#machine(SERVER), sandbox: this.#sandbox(SERVER), task: this.#task(SERVER) };
   }
 
   get ways(): Ways {
@@ -59,7 +59,6 @@ export class ByHand {
   }
 
   async end(): Promise<void> {
-    for (const server of this.#servers) server.kill('SIGKILL');
     const left = (await readdir('/run/netns')).filter((name) => name.startsWith(this.#key));
     await this.#batch(
       [],
@@ -130,7 +129,11 @@ export class ByHand {
       `fdb replace ${address} dev vx0 master static`,
     ]);
     await succeed('bridge', ['-n', sandbox, '-batch', '-'], { input: `${known.join('\n')}\n` });
-    await this.#switch(sandbox, ['net.bridge.bridge-nf-call-iptables=0', 'net.ipv4.conf.all.send_redirects=0']);
+    await this.#switch(sandbox, [
+      'net.bridge.bridge-nf-call-iptables=0',
+      'net.bridge.bridge-nf-call-ip6tables=0',
+      'net.ipv4.conf.all.send_redirects=0',
+    ]);
     for (const namespace of [machine, sandbox])
       await this.#switch(namespace, ['net.ipv4.ip_forward=1', 'net.ipv4.conf.all.rp_filter=0']);
   }

@@ -45,15 +45,26 @@ export interface Load {
 }
 
 /** Requests in a second that are answered, each connection sending one after the other. */
-export async function requests({ from, host, port }: Way, load: Load): Promise<number> {
+export async function requests(way: Way, load: Load): Promise<number> {
+  const [, rate] = await wrk(way, load, /Requests\/sec:\s+([\d.]+)/);
+  return Number(rate);
+}
+
+/** The median of the times from a request to its answer, ms. */
+export async function latency(way: Way, load: Load): Promise<number> {
+  const [, time, unit] = await wrk(way, load, /^\s+50%\s+([\d.]+)(us|ms)/m);
+  return Number(time) / (unit === 'us' ? 1_000 : 1);
+}
+
+async function wrk({ from, host, port }: Way, load: Load, wanted: RegExp): Promise<RegExpExecArray> {
   const { seconds, connections = 32, isEachNew = false } = load;
   const header = isEachNew ? ['--header', 'Connection: close'] : [];
   const url = `http://${host}:${port}/`;
   const args = ['--threads', '1', '--connections', String(connections), '--duration', `${seconds}s`, ...header, url];
-  const said = await succeed('nsenter', [`--net=/run/netns/${from}`, 'wrk', ...args]);
-  const rate = /Requests\/sec:\s+([\d.]+)/.exec(said)?.[1];
-  if (rate === undefined) throw new Error(`wrk said no rate: ${said}`);
-  return Number(rate);
+  const said = await succeed('nsenter', [`--net=/run/netns/${from}`, 'wrk', '--latency', ...args]);
+  const found = wanted.exec(said);
+  if (found === null) throw new Error(`wrk said nothing like ${wanted}: ${said}`);
+  return found;
 }
 
 /** Where iperf3 serves. */

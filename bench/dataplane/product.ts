@@ -1,11 +1,11 @@
-import type { ChildProcess } from 'node:child_process';
 import type { NetworkId, ServiceId } from '../../src/model/index.ts';
 import type { KnownNetworks } from '../../src/network/index.ts';
+import { sandboxOf } from '../../src/network/plan/names.ts';
 import { at, plannedNetwork, plannedNetworks, taskAddresses } from '../../test/e2e/harness/planned-network.ts';
 import { nodeAddress, PlannedNodes } from '../../test/e2e/harness/planned-nodes.ts';
-import { serve } from './load.ts';
-import { PUBLISHED, TARGET, type Ways } from './ways.ts';
+import { PUBLISHED, type Stations, TARGET, type Ways } from './ways.ts';
 
+const TASKS = 'tasksofthebenchednodes000' as NetworkId;
 const OVERLAY = ['10.77.1.0/24'];
 const INGRESS = ['10.78.0.0/24'];
 const SERVER = 2;
@@ -23,7 +23,7 @@ function knownOf(host: number, nodes: PlannedNodes): KnownNetworks {
     keepsClient: true,
     ...spread(INGRESS),
   } as const;
-  const tasks = { id: 'tasksofthebenchednodes000' as NetworkId, vxlanId: 4097, subnets: OVERLAY };
+  const tasks = { id: TASKS, vxlanId: 4097, subnets: OVERLAY };
   const ingress = { id: 'portsofthebenchednodes000' as NetworkId, vxlanId: 4096, subnets: INGRESS };
   return plannedNetworks(nodes, host, [
     plannedNetwork(nodes, host, { ...tasks, interface: 1, isWayOut: false, services: [web] }),
@@ -34,11 +34,18 @@ function knownOf(host: number, nodes: PlannedNodes): KnownNetworks {
 /** Nodes whose kernel holds what Ruche plans, without a cluster. */
 export class Product {
   readonly #nodes = new PlannedNodes(knownOf);
-  #servers: readonly ChildProcess[] = [];
 
   async begin(): Promise<void> {
     await this.#nodes.begin();
-    this.#servers = serve(this.#nodes.namespace(SERVER));
+  }
+
+  get stations(): Stations {
+    const nodes = this.#nodes;
+    return {
+      machine: nodes.machine(SERVER),
+      sandbox: sandboxOf(nodes.owner(SERVER), TASKS),
+      task: nodes.namespace(SERVER),
+    };
   }
 
   get ways(): Ways {
@@ -53,7 +60,6 @@ export class Product {
   }
 
   async end(): Promise<void> {
-    for (const server of this.#servers) server.kill('SIGKILL');
     await this.#nodes.end();
   }
 }

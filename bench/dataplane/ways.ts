@@ -12,5 +12,8 @@ export interface Ways {
   readonly meshRemote: Way;
 }
 
+/** The namespaces that a packet to the server passes on its node. */
+export type Stations = Readonly<Record<'machine' | 'sandbox' | 'task', string>>;
+
 export const PUBLISHED = 8080;
 export const TARGET = 80;
