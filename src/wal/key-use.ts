@@ -8,7 +8,7 @@ import { snapshotIndex } from './snapshot.ts';
 export async function olderKeyIsNeeded(disk: Disk, dataKey: Uint8Array): Promise<boolean> {
   const id = keyId(dataKey);
   for (const name of await disk.list()) {
-    if (segmentSequence(name) === undefined && snapshotIndex(name) === undefined) continue;
+    if (!holdsEntries(name)) continue;
     const file = await openListed(disk, name);
     if (file === undefined) continue;
     try {
@@ -22,4 +22,9 @@ export async function olderKeyIsNeeded(disk: Disk, dataKey: Uint8Array): Promise
   // A removal that is not durable yet is undone by a crash, and the next start reads what is there again.
   await disk.syncDirectory('removed-names');
   return false;
+}
+
+/** Whether a file of this name in a log's directory is a segment or a snapshot. */
+export function holdsEntries(name: string): boolean {
+  return segmentSequence(name) !== undefined || snapshotIndex(name) !== undefined;
 }

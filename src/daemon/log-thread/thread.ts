@@ -6,6 +6,7 @@ import type { NodeId } from '../../model/index.ts';
 import { Door, listenTls, type Peers, type TlsListener } from '../../rpc/index.ts';
 import { openLog, openNodeDisk, type SealedLog } from '../../wal/index.ts';
 import { SyncWatch } from '../metrics/sync-watch.ts';
+import { managerAddress } from '../swarm/known-managers.ts';
 import { judgeAsNode, SETTLING_MS } from '../swarm/node-judges.ts';
 import { meansOf, openPeers } from '../swarm/node-peers.ts';
 import { systemClock, systemRandom, wallClock } from '../system.ts';
@@ -115,9 +116,10 @@ class ThreadBody {
   }
 
   #addressOf(nodeId: string): string | undefined {
-    const { nodes, addresses } = this.#known;
+    const { nodes, addresses, isCurrent } = this.#known;
     const told = addresses.find((manager) => manager.nodeId === nodeId)?.address;
-    return nodes.find(({ ID }) => ID === nodeId)?.ManagerStatus?.Addr ?? told;
+    const node = nodes.find(({ ID }) => ID === nodeId);
+    return managerAddress(node, told, isCurrent);
   }
 
   #listen(): Promise<TlsListener> {

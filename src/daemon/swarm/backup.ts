@@ -19,7 +19,9 @@ import { Store, snapshotSlices } from '../../store/index.ts';
 import { DATA_KEY_BYTES, openLog, openNodeDisk } from '../../wal/index.ts';
 import type { Configuration } from '../configuration.ts';
 import { lockState } from '../state-lock.ts';
+import { machineInterfaces } from './interfaces.ts';
 import { type Member, writeMember } from './member-file.ts';
+import { interfaceOf } from './moved-member.ts';
 import { rucheVersion } from './node-description.ts';
 import { SwarmDirectory } from './swarm-directory.ts';
 import type { SwarmNode } from './swarm-node.ts';
@@ -133,6 +135,7 @@ async function writeState(directory: SwarmDirectory, store: Store, options: Rest
     nodeId,
     role: 'manager',
     ...place,
+    advertiseInterface: interfaceOf(place.advertiseHost, machineInterfaces()),
     isSurvivor: true,
     epoch: epochAfter(cluster.Internal.Epoch, wall.now()),
     managers: [],

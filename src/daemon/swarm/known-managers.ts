@@ -1,5 +1,5 @@
 import type { Random } from '../../base/index.ts';
-import type { NodeId } from '../../model/index.ts';
+import type { Node, NodeId } from '../../model/index.ts';
 import type { RemoteManager } from '../../rpc/index.ts';
 
 /** The managers of the cluster, and those that this node can go to: all others. */
@@ -65,4 +65,14 @@ export class KnownManagers {
   get #others(): readonly RemoteManager[] {
     return this.#managers.filter(({ nodeId }) => nodeId !== this.#self);
   }
+}
+
+/** Where a manager is looked for: as this node's own state has it, unless that may be old and the node was told of it. */
+export function managerAddress(
+  node: Node | undefined,
+  told: string | undefined,
+  isCurrent: boolean,
+): string | undefined {
+  const stored = node?.ManagerStatus?.Addr;
+  return isCurrent ? (stored ?? told) : (told ?? stored);
 }

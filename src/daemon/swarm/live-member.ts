@@ -1,5 +1,5 @@
 import { type Agent, createAgent, type ToldOfCluster } from '../../agent/index.ts';
-import { type Instant, messageOf, Unavailable } from '../../base/index.ts';
+import { type Instant, messageOf, Refusal, Unavailable } from '../../base/index.ts';
 import type { ContainerLogOptions, ContainerLogRecord } from '../../engine/index.ts';
 import type { Manager, NewCertificate } from '../../manager/index.ts';
 import type { NodeId, NodeRole, Task } from '../../model/index.ts';
@@ -7,7 +7,7 @@ import { agentTransport, certificateRenew, type Peers, type RemoteManager } from
 import { AgentWay } from './agent-way.ts';
 import { attachmentsOf } from './attachments.ts';
 import { fetchImage, serveImages } from './image-exchange.ts';
-import { KnownManagers } from './known-managers.ts';
+import { KnownManagers, managerAddress } from './known-managers.ts';
 import type { LiveMemberOptions } from './live-member-options.ts';
 import type { ManagerPart } from './manager-part.ts';
 import type { Member } from './member-file.ts';
@@ -50,6 +50,7 @@ export class LiveMember {
   #wanted: Parameters<Renewer['told']> | undefined;
   #askedAt: Instant = Number.NEGATIVE_INFINITY;
   #onTold: (() => void) | undefined;
+  #isRemoved = false;
   #isEnding = false;
 
   private constructor(options: LiveMemberOptions, identity: NodeIdentity) {
@@ -66,7 +67,11 @@ export class LiveMember {
       judge: judgeAsNode(() => this.#knowledge(), identity.facts.clusterId, wall),
       learn: async () => await this.#part?.learn(),
       addressOf: (nodeId) =>
-        this.manager?.view().get('node', nodeId)?.ManagerStatus?.Addr ?? this.#known.addressOf(nodeId),
+        managerAddress(
+          this.manager?.view().get('node', nodeId),
+          this.#known.addressOf(nodeId),
+          this.#part?.isCurrent === true,
+        ),
     });
     this.#way = new AgentWay({
       manager: () => this.manager,
@@ -124,7 +129,11 @@ export class LiveMember {
           fetchImage({ ...context, ...context.node, peers: live.#peers }, live.#known.inTurn(), reference, signal),
         onSession,
         onTold: (told) => live.#told(told),
-        onRemoved,
+        onRemoved: (reason) => {
+          live.#isRemoved = true;
+          live.#onTold?.();
+          onRemoved(reason);
+        },
       });
       await agent.start();
       live.#agent = agent;
@@ -208,6 +217,7 @@ export class LiveMember {
     const found = await managerAt(address, this.#identity, context, signal);
     const managers = [found, ...this.#known.all.filter(({ nodeId }) => nodeId !== found.nodeId)];
     this.#known.learn(managers);
+    this.#part?.noteManagers(managers);
     await this.#keep({ managers });
     this.#known.prefer(found.nodeId);
     this.#way.goElsewhere('this node was told where a manager is');
@@ -215,7 +225,7 @@ export class LiveMember {
       clock: context.clock,
       timeoutMs: RETURN_TIMEOUT_MS,
       signal,
-      isSo: () => this.#hasSession,
+      isSo: () => this.#hasSession || this.#isRemoved,
       watch: (look) => {
         this.#onTold = look;
         return () => {
@@ -224,6 +234,7 @@ export class LiveMember {
       },
     });
     signal.throwIfAborted();
+    if (this.#isRemoved) throw new Refusal('node-removed');
     if (end === 'late') throw new Unavailable('join-timeout');
   }
 

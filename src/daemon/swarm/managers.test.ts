@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { access, cp, rm, writeFile } from 'node:fs/promises';
+import { cp, readdir, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
@@ -98,16 +98,7 @@ test('a worker that is promoted becomes a manager while it runs, and a worker ag
   await expect.poll(() => second.membership(), PATIENCE).toMatchObject({ kind: 'active', role: 'worker' });
   expect(second.manager()).toBeUndefined();
   const log = join(nodes.directory, 'node2', 'swarm', 'log');
-  await expect
-    .poll(
-      () =>
-        access(log).then(
-          () => 'there',
-          () => 'gone',
-        ),
-      PATIENCE,
-    )
-    .toBe('gone');
+  await expect.poll(() => readdir(log), PATIENCE).toEqual([]);
   await create(first, 'alone');
   await expect.poll(() => first.manager()?.view().get('node', id)?.Status.State, PATIENCE).toBe('ready');
 

@@ -1,4 +1,4 @@
-import { type Cancel, type Instant, messageOf } from '../../base/index.ts';
+import { type Cancel, type Instant, messageOf, Refusal } from '../../base/index.ts';
 import type { NodeRole } from '../../model/index.ts';
 import type { Transaction } from '../../store/index.ts';
 import type { KnownManagers } from './known-managers.ts';
@@ -41,6 +41,7 @@ export class RoleFollower {
   /** When the managers went on without this one. */
   #dismissedAt: Instant = Number.NEGATIVE_INFINITY;
   #isLogLost = false;
+  #isNoteDue = false;
   #isDismissing = false;
   /** Changes of the role, one after the other. */
   #following: Promise<void> = Promise.resolve();
@@ -65,7 +66,12 @@ export class RoleFollower {
   async begin(first?: Transaction): Promise<void> {
     const { member, known, directory, context } = this.#options;
     if (member().role === 'worker') return await this.#forgetLog();
-    this.#isLogLost = member().hasLog === true && known.hasOthers && !(await directory.hasLog());
+    this.#isLogLost = member().hasLog === true && !(await directory.hasLog());
+    if (this.#isLogLost && !known.hasOthers)
+      throw new Refusal('state-unreadable', {
+        file: directory.logDirectory,
+        reason: 'the log is gone, and there is no other manager',
+      });
     if (this.#isLogLost) {
       const advice = 'promote it again once it is one; without a majority see "docker swarm init --force-new-cluster"';
       context.log.error({ directory: directory.logDirectory, advice }, 'log is gone: this manager becomes a worker');
@@ -110,11 +116,10 @@ export class RoleFollower {
 
   async #changeRole(): Promise<void> {
     if (this.#isEnding || this.#toldRole === undefined) return;
-    const { context, identity, member, peers, known } = this.#options;
+    const { context, identity, peers, known } = this.#options;
     const { clock, log } = context;
     try {
-      const isEpochOver = (this.#toldEpoch ?? 0) > (member().epoch ?? Number.POSITIVE_INFINITY);
-      if (isEpochOver || this.#isDismissing) await this.#dismiss();
+      if (this.#isEpochOver() || this.#isDismissing) await this.#dismiss();
       if (this.#toldRole === 'worker') {
         const doubtMs = this.#isManagerByItsState() ? this.#toldAt + DOUBT_MS - clock.now() : 0;
         if (doubtMs > 0) this.#followLater(doubtMs);
@@ -131,6 +136,28 @@ export class RoleFollower {
       log.error({ role: this.#toldRole, error: messageOf(error) }, 'role not taken up');
       this.#followLater(PROMOTION_RETRY_MS);
     }
+  }
+
+  /** Never where its own state has come that far, whatever the member file says. */
+  #isEpochOver(): boolean {
+    const { epoch = Number.POSITIVE_INFINITY } = this.#options.member();
+    return (this.#toldEpoch ?? 0) > Math.max(epoch, this.#epochOfState() ?? 0);
+  }
+
+  #epochOfState(): number | undefined {
+    return this.#part?.manager.view().cluster()?.Internal.Epoch;
+  }
+
+  /** Its log holds the cluster's state. Also gives the epoch to a log that an earlier version began, for its next start. */
+  #noteLog(): void {
+    const { context, member, keep } = this.#options;
+    const epoch = this.#epochOfState() ?? member().epoch;
+    if (member().hasLog === true && member().epoch === epoch && !this.#isNoteDue) return;
+    this.#isNoteDue = false;
+    keep({ hasLog: true, epoch }).catch((error: unknown) => {
+      this.#isNoteDue = true;
+      context.log.warn({ error: messageOf(error) }, 'member not written down');
+    });
   }
 
   #isManagerByItsState(): boolean {
@@ -154,7 +181,8 @@ export class RoleFollower {
   }
 
   async #startPart(first?: Transaction): Promise<void> {
-    const { context, member, known, keep, onCurrent } = this.#options;
+    const { context, member, known, identity, onCurrent } = this.#options;
+    const { fingerprint } = identity.facts;
     this.#part = await ManagerPart.start(context, {
       ...this.#options,
       member: member(),
@@ -167,13 +195,13 @@ export class RoleFollower {
         this.follow();
       },
       onCurrent: () => {
-        if (member().hasLog !== true)
-          keep({ hasLog: true }).catch((error: unknown) =>
-            context.log.warn({ error: messageOf(error) }, 'member not written down'),
-          );
+        this.#noteLog();
         onCurrent();
       },
     });
+    // What came while it started: with the certificate of before nobody would let it in.
+    this.#part.renew(identity, identity.facts.fingerprint !== fingerprint);
+    this.#part.noteManagers(known.all);
   }
 
   /** Goes on from wherever an earlier try failed. */

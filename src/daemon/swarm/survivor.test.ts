@@ -1,6 +1,9 @@
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { NodeId } from '../../model/index.ts';
 import { put, serviceObject } from '../../store/testing.ts';
+import { type Member, readMember, writeMember } from './member-file.ts';
 import type { SwarmNode } from './swarm-node.ts';
 import { change, initAt, joinAs, TestNodes } from './testing/nodes.ts';
 import { ownPlace } from './testing/place.ts';
@@ -109,4 +112,44 @@ test('a worker whose only manager has moved returns as the node that it is, once
   expect(worker.membership()).toMatchObject({ nodeId: id, role: 'worker', remoteManagers: [{ Addr: after.address }] });
   await expect.poll(() => first.manager()?.view().get('node', id)?.Status.State, PATIENCE).toBe('ready');
   expect(first.manager()?.view().count('node')).toBe(2);
+});
+
+async function changeMember(hostname: string, change: Partial<Member>): Promise<void> {
+  const file = join(nodes.directory, hostname, 'swarm', 'member.json');
+  await writeMember(file, { ...((await readMember(file)) ?? expect.unreachable('no member')), ...change });
+}
+
+test('managers that have all moved find each other once one is told where another is', async () => {
+  const [place, ...later] = [ownPlace(), ownPlace(), ownPlace()];
+  const [first, second] = [await nodes.open('node1'), await nodes.open('node2')];
+  await first.init(initAt(place), signal);
+  await joinAs('manager', second, first, place.address);
+  await Promise.all([first.stop(), second.stop()]);
+  for (const [at, { host }] of later.entries())
+    await changeMember(`node${at + 1}`, { advertiseHost: host, listenHost: host });
+  const [one, other] = [await nodes.open('node1'), await nodes.open('node2')];
+  await joinAs('manager', other, one, later[0].address);
+  const addresses = () =>
+    [one, other].map((node) => one.manager()?.view().get('node', idOf(node))?.ManagerStatus?.Addr);
+  await expect.poll(addresses, PATIENCE).toEqual(later.map(({ address }) => address));
+}, 120_000);
+
+test('the only manager keeps its log whatever epoch its member file names, and says so when the log is gone', async () => {
+  const place = ownPlace();
+  const first = await nodes.open('node1');
+  await first.init(initAt(place), signal);
+  await first.forceNewCluster(initAt(place), signal);
+  await first.stop();
+  await changeMember('node1', { epoch: 1 });
+  const again = await nodes.open('node1');
+  await expect.poll(() => again.manager()?.view().get('node', idOf(again))?.Status.State, PATIENCE).toBe('ready');
+  await again.stop();
+  const swarm = join(nodes.directory, 'node1', 'swarm');
+  expect(await readMember(join(swarm, 'member.json'))).toMatchObject({
+    role: 'manager',
+    epoch: expect.toSatisfy((epoch) => epoch > 1),
+  });
+
+  await rm(join(swarm, 'log'), { recursive: true });
+  expect((await nodes.open('node1')).membership()).toMatchObject({ error: expect.stringContaining('the log is gone') });
 });

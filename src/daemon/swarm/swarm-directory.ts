@@ -2,6 +2,7 @@ import { access, mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf } from '../../base/index.ts';
 import { replaceFile, syncDirectory } from '../../files/index.ts';
+import { holdsEntries } from '../../wal/index.ts';
 import type { Log } from '../log.ts';
 
 const NAME = 'swarm';
@@ -38,14 +39,19 @@ export class SwarmDirectory {
 
   /** Whether there is anything of a log. */
   async hasLog(): Promise<boolean> {
-    return (await isThere(this.logDirectory)) && (await readdir(this.logDirectory)).length > 0;
+    return (await this.#inLogDirectory()).some(holdsEntries);
   }
 
   /** Durably: what is begun there next must not find pieces of it after a crash. */
   async removeLog(): Promise<void> {
-    if (!(await isThere(this.logDirectory))) return;
-    await rm(this.logDirectory, { recursive: true });
-    await syncDirectory(this.path);
+    const names = await this.#inLogDirectory();
+    // The directory stays: it may be a disk of its own.
+    for (const name of names) await rm(join(this.logDirectory, name), { recursive: true, force: true });
+    if (names.length > 0) await syncDirectory(this.logDirectory);
+  }
+
+  async #inLogDirectory(): Promise<readonly string[]> {
+    return (await readdir(this.logDirectory).catch(unlessAbsent)) ?? [];
   }
 
   get agentFile(): string {

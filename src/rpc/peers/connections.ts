@@ -226,7 +226,8 @@ export class Connections {
       prefersDialled: typeof target !== 'string' || nodeId < target,
       dialler: () => {
         const address = typeof target === 'string' ? this.#options.addressOf(target) : target.address;
-        return address === undefined ? undefined : (signal) => this.#dial(address, { target, lane }, signal);
+        if (address === undefined || (lane === 'bulk' && this.#cameFromElsewhere(target, address))) return undefined;
+        return (signal) => this.#dial(address, { target, lane }, signal);
       },
       ask: () => {
         const control = lane === 'bulk' ? this.current(target, 'control') : undefined;
@@ -235,6 +236,14 @@ export class Connections {
         control.askForBulk();
       },
     });
+  }
+
+  /** Whether a node that this one has not reached has connected from another address than it is known at: it may have moved. */
+  #cameFromElsewhere(target: Target, address: string): boolean {
+    const [only, second] = this.#peers.get(keyOf(target))?.control.sessions ?? [];
+    if (only === undefined || only.isDialler || second !== undefined) return false;
+    const host = this.remoteOf(only).address;
+    return !address.startsWith(`${host}:`) && !address.startsWith(`[${host}]:`);
   }
 
   async #dial(
@@ -276,8 +285,8 @@ export class Connections {
   #problemOf(session: Session, contact: Contact): Refusal | undefined {
     const found = this.#options.host.judge(contact.remote);
     if (found instanceof Refusal) return found;
-    if (session.isDialler) return problemOfDialled(found, contact);
-    return isNode(found) ? this.#twinOf(session, contact) : undefined;
+    const problem = session.isDialler ? problemOfDialled(found, contact) : undefined;
+    return problem ?? (isNode(found) ? this.#twinOf(session, contact) : undefined);
   }
 
   /**
@@ -285,9 +294,11 @@ export class Connections {
    * again has closed its connection, or is let in when that has been silent for some seconds.
    */
   #twinOf(session: Session, { target, remote }: Contact): Refusal | undefined {
-    const older = target && this.#peers.get(keyOf(target))?.[session.lane].accepted;
-    if (older?.hello === undefined || older.hello.instance === session.hello?.instance || !older.isHeard)
-      return undefined;
+    const peer = target && this.#peers.get(keyOf(target));
+    const older = peer?.[session.lane].sessions.find(
+      ({ hello, isHeard }) => isHeard && hello?.instance !== session.hello?.instance,
+    );
+    if (older === undefined) return undefined;
     const addresses = { address: remote.address, other: this.remoteOf(older).address };
     return new Unavailable('peer-twin', { nodeId: remote.certificate?.nodeId, ...addresses });
   }

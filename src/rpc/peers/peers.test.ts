@@ -173,6 +173,23 @@ describe('connections', () => {
     expect(server.connectionCount).toBe(1);
   });
 
+  test('so is a copy of one that this side has dialled', async () => {
+    const { client, node, server } = managers();
+    client.answer(echo, (request) => request);
+    await server.call('b' as NodeId, echo, x);
+    await expect(node('b').call(a, echo, x)).rejects.toThrow('two machines are node b');
+  });
+
+  test('a manager that comes from a new address is asked for the second connection, not dialled at the old one', async () => {
+    const { node } = memoryCluster({ a: 'manager', b: 'manager' });
+    const [server, moved] = [node('a', { addressOf: () => 'former:2377' }), node('b')];
+    const large = { ...echo, name: 'large', lane: 'bulk' } as const;
+    server.answer(echo, (request) => request);
+    moved.answer(large, (request) => request);
+    await moved.call(a, echo, x);
+    expect(textOf(await server.call('b' as NodeId, large, x))).toBe('x');
+  });
+
   test('a connection that is refused with the greeting is not kept: the next call tries again', async () => {
     const { node, clock } = memoryCluster({ a: 'manager', b: 'manager' });
     const whys = [new Refusal('certificate-refused', { problem: 'it is not listed yet' })];
