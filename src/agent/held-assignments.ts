@@ -79,7 +79,7 @@ export class HeldAssignments implements Held {
   }
 
   /** What a complete set does not name goes with its last part. */
-  #takeFacts({ kind, facts = [], removedFacts = [] }: Assignments, isLast: boolean): void {
+  #takeFacts({ kind, part, facts = [], removedFacts = [] }: Assignments, isLast: boolean): void {
     for (const fact of facts) {
       const key = networkFactKey(fact);
       if (equalCanonical(this.#facts.get(key), fact)) continue;
@@ -93,7 +93,8 @@ export class HeldAssignments implements Held {
       this.#dropFacts([...this.#facts].flatMap(([key, { Network }]) => (networks.has(Network) ? key : [])));
     if (kind !== 'complete' || !isLast) return;
     const named = new Set(facts.map(networkFactKey));
-    const earlier = this.#arriving?.facts;
+    // A set of one part may follow one that broke off.
+    const earlier = (part?.number ?? 1) > 1 ? this.#arriving?.facts : undefined;
     this.#dropFacts([...this.#facts.keys()].filter((key) => !named.has(key) && earlier?.has(key) !== true));
   }
 
