@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { NetworkFact, NetworkId, NodeId } from '../../model/index.ts';
+import type { NetworkFact, NetworkId, NodeId, ServiceId, TaskId } from '../../model/index.ts';
 import { knownNetworks } from './knowledge.ts';
 
 const Network = 'demo' as NetworkId;
@@ -42,4 +42,25 @@ test('packets are as large as the data path of every node carries, unless the us
 
 test('packets go to the port of the cluster', () => {
   expect(knownNetworks([network, node(1)], { owner: 'r', nodeId: 'node1' as NodeId }, none).dataPath.port).toBe(7789);
+});
+
+test('a task whose first network has IPv6 alone goes out, and asks for names, through its next', () => {
+  const six = 'six' as NetworkId;
+  const nodeId = 'node1' as NodeId;
+  const task = {
+    Kind: 'task',
+    ID: 'web1' as TaskId,
+    ServiceID: 'web' as ServiceId,
+    Slot: 1,
+    NodeID: nodeId,
+    IsServing: true,
+  } as const;
+  const facts: readonly NetworkFact[] = [
+    { ...network, Network: six, Subnets: ['fd00::/64'] },
+    { ...task, Network: six, Interface: 0, Addresses: ['fd00::5/64'] },
+    network,
+    { ...task, Network, Interface: 1, Addresses: ['10.0.1.5/24'] },
+  ];
+  const { networks } = knownNetworks(facts, { owner: 'r', nodeId }, none);
+  expect(networks.map(({ tasks }) => tasks[0]?.isWayOut)).toEqual([false, true]);
 });

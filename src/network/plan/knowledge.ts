@@ -146,7 +146,8 @@ interface Ways {
 function waysOfTasks(all: readonly Facts[], self: Self): Ways {
   const found = new Map<string, { readonly network: NetworkId; readonly isOut: boolean; readonly rank: number }>();
   for (const { network, tasks } of all) {
-    if (network === undefined || network.Driver !== undefined) continue;
+    // Both ways are of IPv4.
+    if (network === undefined || network.Driver !== undefined || !network.Subnets.some(isIpv4)) continue;
     const isOut = !network.Internal;
     for (const task of tasks) {
       if (task.NodeID !== self.nodeId) continue;
