@@ -1,3 +1,4 @@
+import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import {
@@ -7,6 +8,7 @@ import {
   killHosts,
   type Lab,
   pathsOf,
+  processesWith,
   raiseLab,
   removeLab,
   restartHosts,
@@ -87,6 +89,21 @@ export class FragileCluster {
   async lose(host: Host, loss: Loss): Promise<void> {
     if (loss === 'cut') await killHosts(this.#lab, [host]);
     else await cutPower(this.#lab, [host]);
+  }
+
+  /** Keeps a host's daemon from running, with all its threads. */
+  async stall(host: Host, forMs: number): Promise<void> {
+    const daemons = await processesWith(pathsOf(this.#lab, host).configuration);
+    if (daemons.length === 0) throw new Error(`no daemon runs on ${host.name}`);
+    for (const pid of daemons) process.kill(pid, 'SIGSTOP');
+    await delay(forMs);
+    for (const pid of daemons) process.kill(pid, 'SIGCONT');
+  }
+
+  /** How often so far a manager has taken the lead, or called a node lost. */
+  async alarms(): Promise<number> {
+    const logs = await Promise.all(this.#managers.map((host) => readFile(pathsOf(this.#lab, host).log, 'utf8')));
+    return logs.join('').match(/"role":"leader".*"leadership changed"|"node lost"/g)?.length ?? 0;
   }
 
   /** Resolves when another manager than this one has acknowledged a write; as a client that asks again when it is refused. */

@@ -25,7 +25,7 @@ export { addressOf, fileOf, pathsOf } from './plan/names.ts';
 export { parseGroups } from './plan/partition.ts';
 export { parseSize } from './plan/size.ts';
 export { HOLDER } from './port-holder.ts';
-export { cutPower } from './processes.ts';
+export { cutPower, processesWith } from './processes.ts';
 export { holdPublishedPorts } from './published-ports.ts';
 export { findLab, followLab, listLabs } from './records.ts';
 export { roleOf } from './swarm.ts';
