@@ -21,6 +21,9 @@ if (!(parseInt(process.versions.node, 10) >= ${NODE_MAJOR})) {
 var require = process.getBuiltinModule('node:module').createRequire(process.argv[1] || '/');
 var bundleUrl = process.getBuiltinModule('node:url').pathToFileURL(process.argv[1] || '/').href;`;
 
+/** Without its native addon: the bundle is one file, and each of its threads would search the machine for that at its start. */
+const alias = { msgpackr: 'msgpackr/pack' };
+
 const partsOfUndici: Plugin = {
   name: 'parts of undici',
   setup: ({ onResolve }) =>
@@ -42,6 +45,7 @@ async function programOf(contents: string, plugins: Plugin[]): Promise<string> {
   const { outputFiles } = await build({
     stdin: { contents, resolveDir: join(import.meta.dirname, '..') },
     bundle: true,
+    alias,
     plugins,
     write: false,
     platform: 'node',
@@ -61,6 +65,7 @@ export async function bundle(outfile: string, plugins: Plugin[] = []): Promise<v
     entryPoints: ['src/cli/main.ts'],
     outfile,
     bundle: true,
+    alias,
     plugins: [partsOfUndici, ...plugins],
     platform: 'node',
     // What it is written in parses from here on; what runs it is the prelude's to say.

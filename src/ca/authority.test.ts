@@ -23,7 +23,7 @@ describe('a root', () => {
 
   test('shows what clients compare: PEM and DER in base64', async () => {
     const { certificate } = await createRoot(NOW);
-    const info = await trustInfo(certificate);
+    const info = trustInfo(certificate);
     expect(info.TrustRoot).toBe(certificate);
     expect(Buffer.from(info.CertIssuerSubject, 'base64').toString('latin1')).toContain('swarm-ca');
     const key = new X509Certificate(certificate).publicKey.export({ type: 'spki', format: 'der' });

@@ -2,6 +2,7 @@ import { createHash, webcrypto } from 'node:crypto';
 import type { Instant } from '../base/index.ts';
 import type { Cluster } from '../model/index.ts';
 import { toPem } from './pem.ts';
+import { subjectOf } from './subject.ts';
 import { CURVE, loadX509, newSerialNumber, SIGNATURE, signingKey } from './x509.ts';
 
 /** Swarm's: 20 years. */
@@ -78,13 +79,12 @@ export async function crossSign(next: string, signer: KeyedCertificate): Promise
 }
 
 /** What `docker swarm ca` and node descriptions show of a root: PEM, and base64 of the DER of subject and public key. */
-export async function trustInfo(rootCertificate: string): Promise<Cluster['TLSInfo']> {
-  const x509 = await loadX509();
-  const root = new x509.X509Certificate(rootCertificate);
+export function trustInfo(rootCertificate: string): Cluster['TLSInfo'] {
+  const { subject, publicKey } = subjectOf(rootCertificate);
   return {
     TrustRoot: rootCertificate,
-    CertIssuerSubject: Buffer.from(root.subjectName.toArrayBuffer()).toString('base64'),
-    CertIssuerPublicKey: Buffer.from(root.publicKey.rawData).toString('base64'),
+    CertIssuerSubject: subject.toString('base64'),
+    CertIssuerPublicKey: publicKey.toString('base64'),
   };
 }
 

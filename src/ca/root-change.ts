@@ -31,7 +31,7 @@ export async function changeRoot(
     if (LastForcedRotation === (Internal.LastForcedRotation ?? 0)) return cluster;
     return await begin(cluster, await createRoot(now), { LastForcedRotation, random });
   }
-  if (own.certificate === Internal.RootCACert) return await giveUp(cluster, LastForcedRotation);
+  if (own.certificate === Internal.RootCACert) return giveUp(cluster, LastForcedRotation);
   if (own.certificate === Internal.RootRotation?.CACert) {
     return { ...cluster, Internal: { ...Internal, LastForcedRotation } };
   }
@@ -57,18 +57,18 @@ async function begin(
   return {
     ...cluster,
     // As Swarm shows it: the root that counts, and the issuer that certificates are to have.
-    TLSInfo: { ...(await trustInfo(next.certificate)), TrustRoot: Internal.RootCACert },
+    TLSInfo: { ...trustInfo(next.certificate), TrustRoot: Internal.RootCACert },
     RootRotationInProgress: true,
     Internal: { ...Internal, RootRotation, LastForcedRotation },
   };
 }
 
 /** Nodes that have a certificate of the other root already keep it until they renew: it leads to this one. */
-async function giveUp(cluster: Cluster, LastForcedRotation: number): Promise<Cluster> {
+function giveUp(cluster: Cluster, LastForcedRotation: number): Cluster {
   const { RootRotation: _given, ...Internal } = cluster.Internal;
   return {
     ...cluster,
-    TLSInfo: await trustInfo(Internal.RootCACert),
+    TLSInfo: trustInfo(Internal.RootCACert),
     RootRotationInProgress: false,
     Internal: { ...Internal, LastForcedRotation },
   };

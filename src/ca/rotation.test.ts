@@ -53,7 +53,7 @@ class Scene {
   async add(letter: string, role: NodeRole): Promise<void> {
     const made = await member(this.cluster, letter, role, now);
     this.members.set(letter, made);
-    this.write([{ kind: 'put', table: 'node', object: await this.#described(made.node, made.own.certificate) }]);
+    this.write([{ kind: 'put', table: 'node', object: this.#described(made.node, made.own.certificate) }]);
   }
 
   async change(config: Parameters<typeof changeRoot>[1]): Promise<void> {
@@ -86,12 +86,12 @@ class Scene {
     const { request, privateKey } = await newSigningRequest();
     const issued = await certify({ cluster: this.cluster, node, request, now, ...(shown && { shown }) });
     this.members.set(letter, { node: issued.node, own: { certificate: issued.certificate, privateKey }, roots });
-    const object = await this.#described(issued.node, issued.certificate);
+    const object = this.#described(issued.node, issued.certificate);
     this.write([{ kind: 'put', table: 'node', object }]);
   }
 
-  async #described(node: Node, certificate: string): Promise<Node> {
-    return { ...node, Description: { TLSInfo: await shownTrust(certificate, trustedRoots(this.cluster)) } };
+  #described(node: Node, certificate: string): Node {
+    return { ...node, Description: { TLSInfo: shownTrust(certificate, trustedRoots(this.cluster)) } };
   }
 
   /** Whether the two accept each other, the client as a node that has no store. */
@@ -129,7 +129,7 @@ describe('docker swarm ca --rotate', () => {
     for (const server of ['m', 'n']) for (const client of ['m', 'n', 'w']) await scene.understand(server, client);
     const { TLSInfo, Internal, RootRotationInProgress } = scene.cluster;
     expect(RootRotationInProgress).toBe(false);
-    expect(TLSInfo).toEqual(await trustInfo(Internal.RootCACert));
+    expect(TLSInfo).toEqual(trustInfo(Internal.RootCACert));
     expect(new Set(issuersOf(scene))).toEqual(new Set([TLSInfo.CertIssuerPublicKey]));
     expect(trustedRoots(scene.cluster)).not.toContain(before.Internal.RootCACert);
     expect(roleOfToken('worker', scene.cluster)).toBeUndefined();
@@ -188,7 +188,7 @@ describe('a root that is given', () => {
     await scene.step();
     const { RootCACert: SigningCACert, RootCAKey: SigningCAKey } = scene.cluster.Internal;
     await scene.change({ ForceRotate: 2, SigningCACert, SigningCAKey });
-    expect(scene.cluster).toMatchObject({ RootRotationInProgress: false, TLSInfo: await trustInfo(SigningCACert) });
+    expect(scene.cluster).toMatchObject({ RootRotationInProgress: false, TLSInfo: trustInfo(SigningCACert) });
     await scene.understand('m', 'w');
     await scene.settle();
     expect(new Set(issuersOf(scene))).toEqual(new Set([scene.cluster.TLSInfo.CertIssuerPublicKey]));

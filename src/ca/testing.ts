@@ -92,7 +92,7 @@ export async function clusterWithRoot(now: Instant, given?: KeyedCertificate): P
     ...unborn,
     ID: 'c'.repeat(25) as ClusterId,
     Spec: {},
-    TLSInfo: await trustInfo(root.certificate),
+    TLSInfo: trustInfo(root.certificate),
     RootRotationInProgress: false,
     DefaultAddrPool: [],
     SubnetSize: 24,

@@ -26,7 +26,7 @@ export function trustedRoots({ Internal: { RootCACert, RootRotation } }: Roots):
  * What a node shows of itself (`docker node ls`, TLS STATUS): the first root that it trusts, and who signed its certificate, which is given
  * with its intermediates.
  */
-export async function shownTrust(certificate: string, roots: readonly string[]): Promise<Cluster['TLSInfo']> {
+export function shownTrust(certificate: string, roots: readonly string[]): Cluster['TLSInfo'] {
   const [leaf = '', ...intermediates] = certificatesIn(certificate);
   const own = new X509Certificate(leaf);
   const issuer = [...roots, ...intermediates].find((candidate) => {
@@ -34,5 +34,5 @@ export async function shownTrust(certificate: string, roots: readonly string[]):
     return own.checkIssued(authority) && own.verify(authority.publicKey);
   });
   assert(issuer !== undefined, 'a certificate comes with what leads to a root');
-  return { ...(await trustInfo(issuer)), TrustRoot: roots[0] ?? '' };
+  return { ...trustInfo(issuer), TrustRoot: roots[0] ?? '' };
 }

@@ -74,7 +74,7 @@ export async function newSwarm(
     { nodeId, clusterId, role: 'manager' },
     { now: wall.now(), expiryMs: certificateExpiryMs(spec) },
   );
-  const tlsInfo = await trustInfo(root.certificate);
+  const tlsInfo = trustInfo(root.certificate);
   const isLocked = init.request.AutoLockManagers === true || spec.EncryptionConfig?.AutoLockManagers === true;
   const unlockKey = isLocked ? createUnlockKey(random) : undefined;
   const first = bootstrap({

@@ -40,7 +40,7 @@ export class NodeIdentity implements Credentials {
     }
     const keeper = new KeyKeeper({ keys, random, save: (changed) => writeKeyFile(file, changed) });
     const identity = new NodeIdentity(keeper, keys.identity);
-    await identity.#use(keys.identity);
+    identity.#use(keys.identity);
     return identity;
   }
 
@@ -115,7 +115,7 @@ export class NodeIdentity implements Credentials {
       const changed = next(before);
       if (changed === before) return;
       await this.#keeper.renewIdentity(changed);
-      await this.#use(changed);
+      this.#use(changed);
       this.#listener(changed.certificate !== before.certificate);
     });
   }
@@ -127,9 +127,9 @@ export class NodeIdentity implements Credentials {
     return done;
   }
 
-  async #use(stored: StoredIdentity): Promise<void> {
+  #use(stored: StoredIdentity): void {
     const { certificate, rootCertificates = [] } = stored;
-    this.#tlsInfo = rootCertificates.length === 0 ? undefined : await shownTrust(certificate, rootCertificates);
+    this.#tlsInfo = rootCertificates.length === 0 ? undefined : shownTrust(certificate, rootCertificates);
     this.#stored = stored;
     this.#facts = factsOf(stored);
   }
