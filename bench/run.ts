@@ -3,28 +3,16 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
+import { messageOf } from '../src/base/index.ts';
 import type { Bench } from './runner/bench.ts';
 import type { Result } from './runner/statistics.ts';
 
-const { values, positionals } = parseArgs({
-  allowPositionals: true,
-  options: {
-    json: { type: 'boolean', default: false },
-    quick: { type: 'boolean', default: false },
-    only: { type: 'string' },
-    host: { type: 'string' },
-  },
-});
 const known = readdirSync(join(import.meta.dirname, 'cases')).flatMap(
   (file) => /^([a-z-]+)\.ts$/.exec(file)?.[1] ?? [],
 );
+const { values, positionals } = readArguments();
 const [name] = positionals;
-if (name === undefined || !known.includes(name)) {
-  process.stderr.write(
-    `npm run bench -- NAME [--json] [--quick] [--only TEXT] [--host SOCKET]\nNAME is one of: ${known.join(', ')}\n`,
-  );
-  process.exit(2);
-}
+if (name === undefined || !known.includes(name)) endWithUsage();
 
 const interrupted = new AbortController();
 process.once('SIGINT', () => interrupted.abort());
@@ -62,4 +50,28 @@ function line(result: Result): string {
   const interval = result.interval?.join('–').padStart(14) ?? '';
   const cells = numbers.map((value) => (value === undefined ? '' : String(value)).padStart(9));
   return `${result.case.padEnd(44)}${result.unit.padEnd(8)}${cells.join('')}${interval}`;
+}
+
+function readArguments() {
+  try {
+    return parseArgs({
+      allowPositionals: true,
+      options: {
+        json: { type: 'boolean', default: false },
+        quick: { type: 'boolean', default: false },
+        only: { type: 'string' },
+        host: { type: 'string' },
+      },
+    });
+  } catch (error) {
+    process.stderr.write(`${messageOf(error)}\n`);
+    return endWithUsage();
+  }
+}
+
+function endWithUsage(): never {
+  process.stderr.write(
+    `npm run bench -- NAME [--json] [--quick] [--only TEXT] [--host SOCKET]\nNAME is one of: ${known.join(', ')}\n`,
+  );
+  process.exit(2);
 }
