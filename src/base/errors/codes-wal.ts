@@ -18,7 +18,7 @@ export const walErrors = {
     kind: 'internal',
     text: ({ file, offset, reason }) =>
       `the cluster state is damaged: ${file} at byte ${offset}: ${reason}. ` +
-      'Nothing was changed. Restore the state directory from a backup, or leave this node out and join it again',
+      'Nothing was changed. Restore the state directory from a backup, or, where other managers are a majority, move the log away: this node then becomes a worker',
   },
   'log-wrong-key': {
     kind: 'internal',

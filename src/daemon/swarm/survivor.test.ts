@@ -106,6 +106,7 @@ test('a worker whose only manager has moved returns as the node that it is, once
   await expect(joinAs('worker', worker, first, before.address)).rejects.toMatchObject({ code: 'already-in-swarm' });
 
   await first.forceNewCluster(initAt(after), signal);
+  expect(first.manager()?.view().get('node', idOf(first))?.ManagerStatus?.Addr).toBe(after.address);
   await expect(joinAs('worker', worker, stranger, foreign.address)).rejects.toMatchObject({ code: 'already-in-swarm' });
   await expect(joinAs('worker', worker, first, foreign.address)).rejects.toMatchObject({ code: 'join-unreachable' });
   await joinAs('manager', worker, first, after.address);

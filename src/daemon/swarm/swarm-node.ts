@@ -16,7 +16,7 @@ import { describeNew, joinedMember, type NewMember, newSwarm, placeOf, survivorO
 import { awaited, isDiskFull, StartRetry } from './start-retry.ts';
 import { SwarmDirectory } from './swarm-directory.ts';
 import { takeDown } from './take-down.ts';
-import { canRunTasks, hasSay, untilSeen } from './until-seen.ts';
+import { hasSay, isReadyAt, untilSeen } from './until-seen.ts';
 import { waitUntil } from './wait.ts';
 import { withPort } from './with-port.ts';
 
@@ -104,7 +104,7 @@ export class SwarmNode implements SwarmControl, LogsPort {
       this.#refuseMember();
       const prepare = async () => newSwarm(this.#options, init, await describeNew(this.#options, init, signal));
       const { nodeId } = await this.#become(prepare);
-      await this.#untilReady(nodeId, signal);
+      await this.#untilReady(nodeId, init, signal);
       return nodeId;
     });
   }
@@ -123,7 +123,7 @@ export class SwarmNode implements SwarmControl, LogsPort {
       await writeMember(this.#directory.memberFile, survivorOf(running.member, init, epoch));
       await this.#takeUp(unlockKey);
       if (this.#failure !== undefined) throw new Refusal('swarm-state-unusable', { reason: this.#failure });
-      await this.#untilReady(running.member.nodeId, signal);
+      await this.#untilReady(running.member.nodeId, init, signal);
       return running.member.nodeId;
     });
   }
@@ -376,9 +376,10 @@ export class SwarmNode implements SwarmControl, LogsPort {
     if (end === 'aborted') throw signal.reason;
   }
 
-  #untilReady(nodeId: NodeId, signal: AbortSignal): Promise<void> {
+  #untilReady(nodeId: NodeId, { advertise }: ResolvedInit, signal: AbortSignal): Promise<void> {
     const { clock } = this.#options;
-    return untilSeen(this, { nodeId, is: canRunTasks, clock, timeoutMs: READY_TIMEOUT_MS, signal });
+    const is = isReadyAt(withPort(advertise.host, advertise.port));
+    return untilSeen(this, { nodeId, is, clock, timeoutMs: READY_TIMEOUT_MS, signal });
   }
 
   async #exclusively<T>(what: string, work: () => Promise<T>): Promise<T> {

@@ -27,8 +27,9 @@ export async function untilSeen(sight: Sight, { nodeId, is, clock, timeoutMs, si
   await waitUntil({ clock, timeoutMs, signal, isSo, watch: (look) => sight.watchCommits(look) });
 }
 
-export function canRunTasks({ Status }: Node): boolean {
-  return Status.State === 'ready';
+/** It can run tasks, and the command for others to join names where it is now. */
+export function isReadyAt(address: string): (node: Node) => boolean {
+  return ({ Status, ManagerStatus }) => Status.State === 'ready' && ManagerStatus?.Addr === address;
 }
 
 /** A manager that the others count on. */
