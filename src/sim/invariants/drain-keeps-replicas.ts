@@ -1,5 +1,5 @@
 import { isTerminal, type Task, type TaskId } from '../../model/index.ts';
-import type { View } from '../../store/index.ts';
+import type { Commit, View } from '../../store/index.ts';
 import type { Invariant } from './invariant.ts';
 import { placeText, tasksOfPlace } from './places.ts';
 
@@ -26,7 +26,7 @@ export const drainKeepsReplicas: Invariant = {
           world.count(isOver ? 'branch drained task left in the end' : 'branch drained task left when replaced');
           // A newer spec may replace it in the order of updates, or drain in another.
           const mayGo = isOver || isReplaced(view, after) || waiting.get(after.ID) !== version;
-          if (!mayGo && !hasEnded(view, after))
+          if (!mayGo && !hasEnded(view, after) && !wasDown(changes, after))
             world.fail('drain-keeps-replicas', `${placeText(view, after)} is told to stop before its replacement runs`);
         }
       },
@@ -37,6 +37,11 @@ export const drainKeepsReplicas: Invariant = {
 function hasEnded(view: View, task: Task): boolean {
   const node = view.get('node', task.NodeID ?? '');
   return isTerminal(task.Status.State) || node === undefined || node.Status.State === 'down';
+}
+
+/** Its node may come back in the same entry, behind the order. */
+function wasDown(changes: Commit['changes'], { NodeID }: Task): boolean {
+  return changes.some((one) => one.table === 'node' && one.id === NodeID && one.before?.Status.State === 'down');
 }
 
 /** By one that is to stay, and that is not lost itself. */
