@@ -26,7 +26,7 @@ export const drainKeepsReplicas: Invariant = {
           world.count(isOver ? 'branch drained task left in the end' : 'branch drained task left when replaced');
           // A newer spec may replace it in the order of updates, or drain in another.
           const mayGo = isOver || isReplaced(view, after) || waiting.get(after.ID) !== version;
-          if (!mayGo && !hasEnded(view, after) && !wasDown(changes, after))
+          if (!mayGo && !hasEnded(view, after) && !wasDown(changes.slice(changes.indexOf(changed)), after))
             world.fail('drain-keeps-replicas', `${placeText(view, after)} is told to stop before its replacement runs`);
         }
       },
@@ -39,9 +39,10 @@ function hasEnded(view: View, task: Task): boolean {
   return isTerminal(task.Status.State) || node === undefined || node.Status.State === 'down';
 }
 
-/** Its node may come back in the same entry, behind the order. */
-function wasDown(changes: Commit['changes'], { NodeID }: Task): boolean {
-  return changes.some((one) => one.table === 'node' && one.id === NodeID && one.before?.Status.State === 'down');
+/** When the order was applied, by the changes that follow it in its entry: one of them may bring the node back. */
+function wasDown(later: Commit['changes'], { NodeID }: Task): boolean {
+  const next = later.find(({ table, id }) => table === 'node' && id === NodeID);
+  return next?.table === 'node' && next.before?.Status.State === 'down';
 }
 
 /** By one that is to stay, and that is not lost itself. */

@@ -49,9 +49,10 @@ function placesOverLimit(view: View): ReadonlyMap<string, string> {
       continue;
     }
     const { maxAttempts } = restartPolicy(service.Spec.TaskTemplate ?? {});
-    // Restarts that count stay with the task that each followed, and others may lie between them: of a roll-out, or of a node that came back.
-    const live = tasks.length - ended;
-    const counted = 2 * maxAttempts + Math.max(1, live);
+    // Restarts that count stay with the task that each followed: in a slot they are a row with one before it; on a node others lie between.
+    // Where none is live the last one stays in its stead.
+    const live = Math.max(1, tasks.length - ended);
+    const counted = tasks.some(hasSlot) ? maxAttempts + 1 + live : 2 * maxAttempts + live;
     const limit = maxAttempts > 0 ? counted : taskHistoryLimit(view.cluster()?.Spec ?? {});
     // The last task of a slot that has finished stays, whatever the limit.
     if (tasks.length > limit && ended > 1)
