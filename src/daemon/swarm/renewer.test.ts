@@ -82,6 +82,25 @@ test('another role, or another root, is a reason too; what is as it should be is
   renewer.stop();
 });
 
+test('a role that changes back while its certificate is made gets the next one without a pause', async () => {
+  const { clock, identity, renewer, state } = await node();
+  const { renew } = identity;
+  identity.renew = (renewed) => {
+    state.role = 'worker';
+    renewer.told('worker', undefined);
+    return renew(renewed);
+  };
+  state.role = 'manager';
+  renewer.told('manager', undefined);
+  await expect
+    .poll(() => {
+      clock.advance(0);
+      return [state.asked, identity.facts.role];
+    })
+    .toEqual([2, 'worker']);
+  renewer.stop();
+});
+
 test('a node whose clock is far ahead does not ask without end', async () => {
   const { clock, identity, renewer, state } = await node('worker', 80 * DAY);
   renewer.look();

@@ -48,7 +48,7 @@ export class Renewer {
   /** What a manager says of the node's role, and whose certificate it should have. */
   told(role: NodeRole, wantedIssuer: string | undefined): void {
     const isNews = role !== this.#told?.role || wantedIssuer !== this.#told.wantedIssuer;
-    this.#told = { role, wantedIssuer };
+    if (isNews) this.#told = { role, wantedIssuer };
     // Each new certificate brings a new session, which tells the same again.
     if (isNews || this.#inVain === 0) this.look();
   }
@@ -86,6 +86,7 @@ export class Renewer {
   async #renew(reason: string): Promise<void> {
     const { identity, ask, random, log } = this.#options;
     this.#isAsking = true;
+    const told = this.#told;
     let pauseMs = 0;
     try {
       const { request, privateKey } = await newSigningRequest();
@@ -93,7 +94,7 @@ export class Renewer {
       if (!this.#isStopped) await identity.renew({ ...answer, privateKey });
       this.#failures = 0;
       log.info({ reason, role: identity.facts.role }, 'certificate renewed');
-      this.#inVain = this.#reason() === reason ? this.#inVain + 1 : 0;
+      this.#inVain = this.#reason() === reason && this.#told === told ? this.#inVain + 1 : 0;
       if (this.#inVain > 0) {
         pauseMs = renewalPauseMs(this.#inVain, random);
         log.warn({ reason, pauseMs }, 'another certificate is due already: is the clock of this machine right?');
