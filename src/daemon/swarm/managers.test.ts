@@ -7,7 +7,7 @@ import type { NodeId, NodeRole } from '../../model/index.ts';
 import { put, serviceObject } from '../../store/testing.ts';
 import { wallClock } from '../system.ts';
 import type { SwarmNode } from './swarm-node.ts';
-import { initAt, joinAs, TestNodes } from './testing/nodes.ts';
+import { change, initAt, joinAs, TestNodes } from './testing/nodes.ts';
 import { ownPlace } from './testing/place.ts';
 
 const { signal } = new AbortController();
@@ -28,16 +28,15 @@ function idOf(node: SwarmNode): NodeId {
 const statusOf = (seenBy: SwarmNode, id: NodeId) => seenBy.manager()?.view().get('node', id)?.ManagerStatus;
 
 async function give(by: SwarmNode, id: NodeId, Role: NodeRole): Promise<void> {
-  await by.manager()?.update((view) => {
+  await change(by, (view) => {
     const node = view.get('node', id) ?? expect.unreachable('no such node');
-    return { preconditions: [], changes: [put('node', { ...node, Spec: { ...node.Spec, Role } })] };
+    return [put('node', { ...node, Spec: { ...node.Spec, Role } })];
   });
 }
 
 async function create(by: SwarmNode, name: string): Promise<void> {
   const object = serviceObject({ id: name, name, replicas: 0 });
-  const outcome = await by.manager()?.update(() => ({ preconditions: [], changes: [put('service', object)] }));
-  expect(outcome?.applied).toBe(true);
+  await change(by, () => [put('service', object)]);
 }
 
 const has = (node: SwarmNode, name: string) => node.manager()?.view().get('service', name) !== undefined;

@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { noTaskNetwork } from '../../../agent/index.ts';
 import type { ResolvedInit, ResolvedJoin } from '../../../api/index.ts';
-import { Refusal, Unavailable } from '../../../base/index.ts';
+import { assert, Refusal, Unavailable } from '../../../base/index.ts';
 import { SimulatedEngine } from '../../../engine/simulated/index.ts';
 import type { NodeRole } from '../../../model/index.ts';
-import type { Change, View } from '../../../store/index.ts';
+import type { Change, Precondition, Transaction, View } from '../../../store/index.ts';
 import { parseConfiguration } from '../../configuration.ts';
 import type { NodeEngine } from '../../engines/node-engine.ts';
 import { createLog, type Log } from '../../log.ts';
@@ -99,16 +99,30 @@ export async function joinAs(
   await node.join(join, signal);
 }
 
-/** Makes a change that may be made twice: a leader that a busy machine holds up can lose the first try. */
+/**
+ * Makes a change that may be made twice: a leader that a busy machine holds up can lose the first try. It is built again where the cluster
+ * wrote one of its objects meanwhile, as a node's new certificate, which it would take back.
+ */
 export async function change(by: SwarmNode, build: (view: View) => readonly Change[]): Promise<void> {
-  const attempt = () => by.manager()?.update((view) => ({ preconditions: [], changes: build(view) }));
+  const manager = by.manager();
+  assert(manager !== undefined, 'only a manager makes changes');
   for (const end = Date.now() + CHANGE_TIMEOUT_MS; ; ) {
     try {
-      await attempt();
-      return;
+      const { applied } = await manager.update((view) => guarded(view, build(view)));
+      if (applied) return;
+      assert(Date.now() <= end, 'the change is refused again and again');
     } catch (error) {
       if (!(error instanceof Unavailable) || Date.now() > end) throw error;
       await new Promise((resolve) => setTimeout(resolve, 100));
     }
   }
+}
+
+function guarded(view: View, changes: readonly Change[]): Transaction {
+  const preconditions = changes.flatMap((one): Precondition[] => {
+    if (one.kind !== 'put') return [];
+    const seen = view.get(one.table, one.object.ID);
+    return seen ? [{ kind: 'revision', table: one.table, id: seen.ID, revision: seen.Internal.Revision }] : [];
+  });
+  return { preconditions, changes };
 }
