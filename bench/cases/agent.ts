@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import { type Agent, createAgent, fileStateStorage } from '../../src/agent/index.ts';
+import { type Agent, createAgent, fileStateStorage, MemoryTaskFiles } from '../../src/agent/index.ts';
 import { type Clock, SeededRandom } from '../../src/base/index.ts';
 import { SimulatedEngine } from '../../src/engine/simulated/index.ts';
 import type { DesiredState, NodeId, ServiceId, TaskId, TaskState, TaskTemplate } from '../../src/model/index.ts';
@@ -104,6 +104,7 @@ class BusyNode {
     this.#engine.addImage(IMAGE);
     const silent = () => undefined;
     this.#agent = createAgent({
+      files: new MemoryTaskFiles(),
       nodeId: NODE,
       bootId: 'boot',
       clock,

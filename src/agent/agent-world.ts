@@ -19,6 +19,7 @@ import {
   memoryTransport,
 } from '../rpc/index.ts';
 import { type Agent, type AgentOptions, createAgent } from './agent.ts';
+import { MemoryTaskFiles } from './memory-files.ts';
 import type { AgentLog, AgentStateStorage } from './ports.ts';
 import { memoryStateStorage } from './state-file.ts';
 
@@ -162,6 +163,7 @@ export class AgentWorld {
   readonly engine: SimulatedEngine;
   readonly manager = new ScriptedManager();
   readonly state: AgentStateStorage = memoryStateStorage();
+  readonly files = new MemoryTaskFiles();
   bootId = 'boot1';
   agent: Agent;
   readonly #options: WorldOptions;
@@ -215,6 +217,7 @@ export class AgentWorld {
     this.bootId = `${this.bootId}+`;
     await this.crash();
     this.engine.reboot();
+    this.files.ofTasks.clear();
     await this.start();
   }
 
@@ -241,6 +244,7 @@ export class AgentWorld {
       engine: this.engine,
       transport: this.manager.transport,
       state: writtenBy(this.#process, this.state),
+      files: this.files,
       ...this.#options.agent,
     });
   }

@@ -11,10 +11,11 @@ import {
 import type { RemoteManager, Transport } from '../rpc/index.ts';
 import { withDeadline } from './deadline.ts';
 import { EngineFollower } from './engine-follower.ts';
+import { HeldPayloads } from './held-payloads.ts';
 import { type FetchImage, ImageShelf } from './images.ts';
 import { taskLogs } from './logs.ts';
 import { StatusOutbox } from './outbox.ts';
-import { type AgentLog, type AgentStateStorage, noTaskNetwork, type TaskNetwork } from './ports.ts';
+import { type AgentLog, type AgentStateStorage, noTaskNetwork, type TaskFiles, type TaskNetwork } from './ports.ts';
 import type { ToldOfCluster } from './session.ts';
 import { Sessions } from './sessions.ts';
 import { decodeState } from './state-format.ts';
@@ -40,6 +41,7 @@ export interface AgentOptions {
   readonly engine: Engine;
   readonly transport: Transport;
   readonly state: AgentStateStorage;
+  readonly files: TaskFiles;
   readonly network?: TaskNetwork;
   /** What the engine can't know of the node, e.g. TLSInfo; laid over its description, which it is given. */
   readonly describeMore?: (described: NodeDescription) => Partial<NodeDescription>;
@@ -98,7 +100,7 @@ class NodeAgent implements Agent {
   #description: NodeDescription | undefined;
 
   constructor(options: AgentOptions) {
-    const { bootId, clock, engine, log, nodeId, random } = options;
+    const { bootId, clock, engine, files, log, nodeId, random } = options;
     this.#options = options;
     this.#queue = new WorkQueue(engine.startParallelism, clock);
     const source = () => this.#worker.state;
@@ -108,7 +110,11 @@ class NodeAgent implements Agent {
     this.#outbox = new StatusOutbox((taskId) => marks.markAcknowledged(taskId));
     const { fetchImage: fetch, prefersLocalImages = false } = options;
     this.#images = new ImageShelf({ engine, clock, queue: this.#queue, log, prefersLocalImages, fetch });
+    const payloads = new HeldPayloads();
     this.#runner = new StepRunner({
+      files,
+      payloads,
+      log,
       engine,
       clock,
       queue: this.#queue,
@@ -123,6 +129,8 @@ class NodeAgent implements Agent {
       clock,
       log,
       runner: this.#runner,
+      files,
+      payloads,
       outbox: this.#outbox,
       marks,
       save: () => this.#saver.save(),
@@ -182,6 +190,11 @@ class NodeAgent implements Agent {
       await this.#runner.leaveNetworks(this.#stopping.signal);
     } catch (error) {
       log.error({ reason: messageOf(error) }, 'networks left behind');
+    }
+    try {
+      await this.#options.files.keepOnly(() => false);
+    } catch (error) {
+      log.error({ reason: messageOf(error) }, 'secrets and configs left behind');
     }
     try {
       await this.#saver.save();

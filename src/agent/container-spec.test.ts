@@ -110,8 +110,7 @@ describe('the container of a task', () => {
   });
 
   test('what is not built yet is refused by name', () => {
-    expect(() => plan({ Secrets: [{ SecretName: 's' }] })).toThrow('ContainerSpec.Secrets is not implemented yet');
-    expect(() => plan({ Configs: [{ ConfigName: 'c' }] })).toThrow('ContainerSpec.Configs is not implemented yet');
+    expect(() => plan({ Privileges: { CredentialSpec: { File: 'f' } } })).toThrow('CredentialSpec');
     expect(() => plan({}, { Runtime: 'plugin' })).toThrow('plugin');
   });
 });

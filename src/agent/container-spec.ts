@@ -7,6 +7,8 @@ import {
   stopGraceMs as graceMs,
   NODE_ID_LABEL,
   type NodeDescription,
+  type PayloadFile,
+  payloadFiles,
   SERVICE_ID_LABEL,
   SERVICE_NAME_LABEL,
   TASK_ID_LABEL,
@@ -24,6 +26,9 @@ import { filled, filledText, present } from './present.ts';
 export interface ContainerPlan {
   readonly name: string;
   readonly create: ContainerCreate;
+  /** Its secrets and configs, which are not among its mounts yet, and what templates among them stand for. */
+  readonly files: readonly PayloadFile[];
+  readonly context: TemplateContext;
 }
 
 /**
@@ -32,7 +37,8 @@ export interface ContainerPlan {
  */
 export function planContainer(task: AssignedTask, template: TaskTemplate, node: NodeDescription): ContainerPlan {
   const name = containerName(task, template);
-  const spec = expandContainer(runnableSpec(template), templateContext(task, template, node));
+  const context = templateContext(task, template, node);
+  const spec = expandContainer(runnableSpec(template), context);
   const stopTimeout = spec.StopGracePeriod === undefined ? undefined : stopGraceMs(template) / 1000;
   const create: ContainerCreate = {
     Image: spec.Image ?? '',
@@ -50,7 +56,7 @@ export function planContainer(task: AssignedTask, template: TaskTemplate, node: 
     ...present('Healthcheck', spec.Healthcheck),
     HostConfig: hostConfig(template.Spec, spec),
   };
-  return { name, create };
+  return { name, create, files: payloadFiles(spec), context };
 }
 
 /** `<service>.<slot, or node of a global task>.<task id>`: the container's name and the task's. */
@@ -69,10 +75,7 @@ function runnableSpec(template: TaskTemplate): ContainerSpec {
   const runtime = Spec.Runtime ?? 'container';
   if (Spec.ContainerSpec === undefined || (runtime !== 'container' && (runtime as string) !== ''))
     throw new Refusal('task-runtime', { runtime });
-  const { Secrets, Configs, Privileges } = Spec.ContainerSpec;
-  if (filled(Secrets) !== undefined) throw new Refusal('not-built-yet', { what: 'ContainerSpec.Secrets' });
-  if (filled(Configs) !== undefined) throw new Refusal('not-built-yet', { what: 'ContainerSpec.Configs' });
-  if (Privileges?.CredentialSpec !== undefined)
+  if (Spec.ContainerSpec.Privileges?.CredentialSpec !== undefined)
     throw new Refusal('not-built-yet', { what: 'ContainerSpec.Privileges.CredentialSpec' });
   return Spec.ContainerSpec;
 }

@@ -10,6 +10,14 @@
 export { type Agent, type AgentOptions, createAgent } from './agent.ts';
 export { pause } from './deadline.ts';
 export { portsBesideEngine, portsOf } from './host-ports.ts';
-export { type AgentLog, type AgentStateStorage, noTaskNetwork, type TaskNetwork } from './ports.ts';
+export { MemoryTaskFiles } from './memory-files.ts';
+export {
+  type AgentLog,
+  type AgentStateStorage,
+  noTaskNetwork,
+  type TaskFile,
+  type TaskFiles,
+  type TaskNetwork,
+} from './ports.ts';
 export type { ToldOfCluster } from './session.ts';
 export { fileStateStorage, memoryStateStorage } from './state-file.ts';

@@ -11,7 +11,7 @@ export interface KnownContainersOptions {
   readonly runner: StepRunner;
   /** Ends the removals. */
   readonly stopping: StopGroup;
-  readonly releaseNetwork: (taskId: TaskId) => void;
+  readonly onRemoved: (taskId: TaskId) => void;
 }
 
 /** The engine's containers of this node by task, as of the last list and what happened since; and the end of those without task. */
@@ -55,12 +55,12 @@ export class KnownContainers {
   }
 
   removeStray(taskId: TaskId, id: ContainerId): void {
-    const { log, runner, stopping, releaseNetwork } = this.#options;
+    const { log, runner, stopping, onRemoved } = this.#options;
     log.info({ taskId, container: id }, 'removing stale container');
     this.forget(taskId);
     const removed = stopping.run((signal) => runner.removeStray(id, signal));
     removed.then(
-      () => releaseNetwork(taskId),
+      () => onRemoved(taskId),
       // It is in the next list again.
       (error: unknown) => log.warn({ taskId, container: id, reason: messageOf(error) }, 'stale container not removed'),
     );

@@ -68,6 +68,32 @@ export const noTaskNetwork: TaskNetwork = {
   release: () => Promise.resolve(),
 };
 
+/** A secret or config as one task is to see it. */
+export interface TaskFile {
+  readonly bytes: Uint8Array;
+  readonly uid: number;
+  readonly gid: number;
+  readonly mode: number;
+}
+
+/**
+ * Where the secrets and configs of tasks stand for their containers. They outlive this process, and not the machine's boot. Calls take effect
+ * in their order, and may name tasks without files.
+ */
+export interface TaskFiles {
+  /** On the node, of the file at this place in the task's list. */
+  pathOf(taskId: TaskId, place: number): string;
+  /** In place of what the task had. Rejects with a `Refusal`, and leaves none of them then. */
+  write(taskId: TaskId, files: readonly TaskFile[]): Promise<void>;
+  /** Whether they were all written, and not emptied since. */
+  isWhole(taskId: TaskId): Promise<boolean>;
+  /** Leaves files that hold nothing: engines want the mounts of an ended container for `docker cp`. */
+  empty(taskId: TaskId): Promise<void>;
+  remove(taskId: TaskId): Promise<void>;
+  /** Removes those of all other tasks. */
+  keepOnly(isKept: (taskId: TaskId) => boolean): Promise<void>;
+}
+
 /** The agent's one file. One call at a time; parts are asked for one by one as they are written. */
 export interface AgentStateStorage {
   /** `undefined` when there is none. */

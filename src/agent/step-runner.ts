@@ -1,4 +1,4 @@
-import { type Clock, messageOf, Refusal, Unavailable } from '../base/index.ts';
+import { messageOf, Refusal, Unavailable } from '../base/index.ts';
 import type { ContainerCreate, ContainerInspect, Engine } from '../engine/index.ts';
 import {
   type ContainerId,
@@ -7,6 +7,7 @@ import {
   type NodeDescription,
   type NodeId,
   type PortConfig,
+  payloadFiles,
   TASK_ID_LABEL,
   type TaskId,
   type TaskTemplate,
@@ -14,6 +15,7 @@ import {
 import type { AssignedTask } from '../rpc/index.ts';
 import { planContainer, stopGraceMs } from './container-spec.ts';
 import { withDeadline } from './deadline.ts';
+import { type FileSupplyOptions, supplyFiles } from './file-supply.ts';
 import { networkMode } from './host-config.ts';
 import { hostPorts, withPorts } from './host-ports.ts';
 import type { ImageShelf } from './images.ts';
@@ -33,9 +35,8 @@ const NETWORK_TIMEOUT_MS = 30_000;
 /** What an engine may take beyond the grace period to kill and report, ms. */
 const STOP_SLACK_MS = 30_000;
 
-export interface StepRunnerOptions {
+export interface StepRunnerOptions extends FileSupplyOptions {
   readonly engine: Engine;
-  readonly clock: Clock;
   readonly queue: WorkQueue;
   readonly images: ImageShelf;
   readonly network: TaskNetwork;
@@ -173,8 +174,10 @@ export class StepRunner {
     const plan = planContainer(subject.task, template, await describe(signal));
     await this.#checkSources(bindSources(plan.create.HostConfig?.Mounts ?? []));
     return queue.run('create', signal, async () => {
+      const mounted =
+        plan.files.length === 0 ? plan.create : await supplyFiles(this.#options, subject.task.ID, plan, signal);
       const place = await this.#prepareNetwork(subject, signal);
-      const create = withPorts(plan.create, place?.ports ?? hostPorts(template.EndpointSpec));
+      const create = withPorts(mounted, place?.ports ?? hostPorts(template.EndpointSpec));
       return this.#createIn(subject, { name: plan.name, create, place }, signal);
     });
   }
@@ -225,10 +228,13 @@ export class StepRunner {
   }
 
   #start({ task, template, container }: StepSubject, signal: AbortSignal): Promise<ContainerFacts | undefined> {
-    const { clock, engine, queue } = this.#options;
+    const { clock, engine, queue, describe } = this.#options;
     const { id } = knownContainer(task, container);
     const limit = { what: `starting container ${id}`, timeoutMs: START_TIMEOUT_MS, signal };
     return queue.run('start', signal, async () => {
+      // Those of an earlier boot are gone.
+      if (template !== undefined && payloadFiles(template.Spec.ContainerSpec ?? {}).length > 0)
+        await supplyFiles(this.#options, task.ID, planContainer(task, template, await describe(signal)), signal);
       // A container of an earlier boot or process names a namespace that may be gone. A link that failed once is not worth a start beside it.
       if (!this.#prepared.has(task.ID)) {
         const place = await this.#prepareNetwork({ task, template }, signal);

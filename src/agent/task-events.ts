@@ -23,6 +23,8 @@ export type TaskEvent =
   | { readonly kind: 'withdrawn' }
   /** A manager can be told what happened. */
   | { readonly kind: 'managerReached' }
+  /** The managers have told this process all that the node needs: a step that lacked a secret need not wait any longer. */
+  | { readonly kind: 'supplied' }
   /** Time has come for what `nextDeadline` named. */
   | { readonly kind: 'wake' };
 
@@ -32,8 +34,8 @@ export type TaskEffect =
   /** Give the step up; it still ends with `done` or `failed`. */
   | { readonly kind: 'cancel'; readonly token: number }
   | { readonly kind: 'report'; readonly status: TaskStatus }
-  /** The container has ended: its network namespace may go. */
-  | { readonly kind: 'releaseNetwork' }
+  /** The container has ended: its network namespace and its secrets may go. */
+  | { readonly kind: 'release' }
   /** Nothing of the task is left. */
   | { readonly kind: 'forget' };
 

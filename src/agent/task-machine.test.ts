@@ -156,7 +156,7 @@ describe('the ends', () => {
     const play = new Play().run().take({ kind: 'seen', container });
     expect(play.machine.status).toMatchObject({ State: state, Message: message });
     expect(play.machine.status.Err).toBe(error);
-    expect(play.effects).toContainEqual({ kind: 'releaseNetwork' });
+    expect(play.effects).toContainEqual({ kind: 'release' });
   });
 
   test('the time of the end is the engine’s', () => {

@@ -74,7 +74,7 @@ export function advance(
     if (seen.status !== next.status) effects.push({ kind: 'report', status: seen.status });
     next = seen;
   }
-  if (isTerminal(next.status.State) && !isTerminal(machine.status.State)) effects.push({ kind: 'releaseNetwork' });
+  if (isTerminal(next.status.State) && !isTerminal(machine.status.State)) effects.push({ kind: 'release' });
   if (next.withdrawal === undefined && isServing(next) && !isWanted(next))
     next = { ...next, withdrawal: { until: now + WITHDRAWAL_MS } };
   const { machine: chosen, effects: steps } = chooseStep(next, now);
@@ -111,6 +111,8 @@ function take(machine: TaskMachine, event: TaskEvent, now: Instant): TaskMachine
       return { ...machine, withdrawal: 'over' };
     case 'managerReached':
       return machine.alone?.phase === 'waiting' ? { ...machine, alone: undefined } : machine;
+    case 'supplied':
+      return { ...machine, retryAt: undefined };
     case 'wake':
       return takeWake(machine, now);
   }

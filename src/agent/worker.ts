@@ -1,24 +1,32 @@
 import { AssertionFailed, type Cancel, type Clock, messageOf, Refusal, Unavailable } from '../base/index.ts';
 import type { ContainerEvent, ContainerInspect } from '../engine/index.ts';
-import { type ContainerId, compareStates, type NodeId, type TaskId, type TaskTemplate } from '../model/index.ts';
+import {
+  type ContainerId,
+  compareStates,
+  isTerminal,
+  type NodeId,
+  type TaskId,
+  type TaskTemplate,
+} from '../model/index.ts';
 import type { AssignedTask, Assignments, Fence } from '../rpc/index.ts';
 import { Durability } from './durability.ts';
 import { HeldAssignments } from './held-assignments.ts';
+import type { HeldPayloads } from './held-payloads.ts';
 import { KnownContainers } from './known-containers.ts';
 import { Looks } from './looks.ts';
 import type { StatusOutbox } from './outbox.ts';
-import type { AgentLog } from './ports.ts';
+import type { AgentLog, TaskFiles } from './ports.ts';
 import type { AgentRecord } from './state.ts';
 import type { StateMarks, StateSource } from './state-marks.ts';
 import { StatusReports } from './status-reports.ts';
 import type { StepRunner, StepSubject } from './step-runner.ts';
 import { StopGroup } from './stop-group.ts';
-import { sweepNetworks } from './sweep-networks.ts';
 import type { StepKind, TaskEffect, TaskEvent, TaskMachine } from './task-events.ts';
 import { containerFacts } from './task-facts.ts';
 import { advance, newTask, nextDeadline } from './task-machine.ts';
 import { isToBeRemoved } from './task-observe.ts';
 import { taskPolicy } from './task-policy.ts';
+import { TaskRemains } from './task-remains.ts';
 import { WorkerState } from './worker-state.ts';
 
 export interface WorkerOptions {
@@ -27,6 +35,8 @@ export interface WorkerOptions {
   readonly clock: Clock;
   readonly log: AgentLog;
   readonly runner: StepRunner;
+  readonly files: TaskFiles;
+  readonly payloads: HeldPayloads;
   readonly outbox: StatusOutbox;
   /** What changes is marked here before it is saved. */
   readonly marks: StateMarks;
@@ -62,6 +72,7 @@ export class Worker {
   readonly #entries = new Map<TaskId, Entry>();
   readonly #stopping = new StopGroup();
   readonly #containers: KnownContainers;
+  readonly #remains: TaskRemains;
   readonly #looks: Looks;
   readonly #held: HeldAssignments;
   /** What of this is to be remembered. */
@@ -71,23 +82,17 @@ export class Worker {
   /** The held tasks are all that this node may run: containers of others are stale. Not so before the first set of a new state. */
   #hasWholePicture = false;
   #isOutage: string | undefined;
-  /** What earlier processes left of networks was looked for. */
+  /** What earlier processes left of tasks was looked for. */
   #isSwept = false;
   #whenEmpty: (() => void) | undefined;
 
   constructor(options: WorkerOptions) {
     this.#options = options;
     this.#durability = new Durability(options.clock, options.save);
-    this.#containers = new KnownContainers({
-      ...options,
-      stopping: this.#stopping,
-      releaseNetwork: (taskId) => this.#releaseNetwork(taskId),
-    });
-    this.#looks = new Looks({
-      ...options,
-      stopping: this.#stopping,
-      onSeen: (taskId, id, found) => this.#seen(taskId, id, found),
-    });
+    const common = { ...options, stopping: this.#stopping };
+    this.#remains = new TaskRemains(common);
+    this.#containers = new KnownContainers({ ...common, onRemoved: (taskId) => this.#remains.gone(taskId) });
+    this.#looks = new Looks({ ...common, onSeen: (taskId, id, found) => this.#seen(taskId, id, found) });
     this.#reports = new StatusReports({ ...options, isHeld: (id) => this.#held.tasks.has(id) });
     this.#bootOfState = options.bootId;
     this.#held = new HeldAssignments(options.marks);
@@ -168,12 +173,16 @@ export class Worker {
     const decided = this.#held.take(assignments);
     if (decided.kind === 'duplicate') return 'acknowledge';
     if (decided.kind !== 'apply') return decided.kind;
+    const { payloads } = this.#options;
+    const wasSupplied = payloads.isWhole;
+    payloads.take(assignments, decided.isLast);
     this.#durability.begin();
     this.#tellNetworks();
     for (const task of assignments.tasks) this.#assignTask(task, assignments.kind === 'complete');
     for (const id of decided.removed) this.#unassign(id);
     if (assignments.kind === 'complete' && decided.isLast) {
       for (const id of [...this.#entries.keys()]) if (!this.#held.tasks.has(id)) this.#unassign(id);
+      if (!wasSupplied) for (const entry of [...this.#entries.values()]) this.#tell(entry, { kind: 'supplied' });
       this.#hasWholePicture = true;
       this.#removeStrays();
     }
@@ -262,14 +271,8 @@ export class Worker {
     const template = this.#held.templateOf(task);
     const policy = taskPolicy(task, template, this.#options.runner.hasBalancers);
     const machine = newTask({ desired: task.DesiredState, status: task.Status, policy });
-    const entry: Entry = {
-      task,
-      isRestored,
-      template,
-      machine,
-      giveUp: undefined,
-      cancelAlarm: undefined,
-    };
+    const entry: Entry = { task, isRestored, template, machine, giveUp: undefined, cancelAlarm: undefined };
+    if (isTerminal(task.Status.State)) this.#remains.endedBefore(task.ID);
     this.#entries.set(task.ID, entry);
     if (this.#containers.isListed) this.#tellListed(entry, false);
     else if (this.#isOutage !== undefined) this.#tell(entry, { kind: 'engineLost', text: this.#isOutage });
@@ -317,8 +320,8 @@ export class Worker {
       case 'report':
         if (!entry.machine.isRemoved) this.#reports.report(entry.task.ID, entry.machine.status, entry.isRestored);
         return;
-      case 'releaseNetwork':
-        this.#releaseNetwork(entry.task.ID);
+      case 'release':
+        this.#remains.ended(entry.task.ID);
         return;
       case 'forget':
         this.#forget(entry);
@@ -354,19 +357,10 @@ export class Worker {
     entry.cancelAlarm?.();
     this.#entries.delete(ID);
     this.#containers.forget(ID);
-    this.#releaseNetwork(ID);
+    this.#remains.gone(ID);
     const again = this.#held.tasks.get(ID);
     if (again !== undefined) this.#begin(again);
     if (this.#entries.size === 0) this.#whenEmpty?.();
-  }
-
-  #releaseNetwork(taskId: TaskId): void {
-    const { log, runner } = this.#options;
-    const released = this.#stopping.run((signal) => runner.releaseNetwork(taskId, signal));
-    released.catch((error: unknown) => {
-      // Tried again when the task's container is removed, and by the network's own clean-up.
-      log.warn({ taskId, reason: messageOf(error) }, 'network not released');
-    });
   }
 
   #setAlarm(entry: Entry): void {
@@ -395,6 +389,6 @@ export class Worker {
     if (this.#isSwept || !this.#containers.isListed) return;
     this.#isSwept = true;
     const isKnown = (id: TaskId) => this.#entries.has(id) || this.#containers.of(id) !== undefined;
-    sweepNetworks(this.#options, this.#stopping, isKnown);
+    this.#remains.sweep(isKnown);
   }
 }

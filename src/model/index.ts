@@ -117,6 +117,7 @@ export {
   type RucheVersion,
 } from './node/node.ts';
 export { type Presentable, present } from './present.ts';
+export { type Payload, type PayloadKind, payloadOf } from './secret/payload.ts';
 export {
   type Config,
   type ConfigSpec,
@@ -140,6 +141,7 @@ export { isImageName } from './service/image-name.ts';
 export { isJob, withNextRun } from './service/job-status.ts';
 export { type Balance, balances, type LabelRule, type LabelType, serviceLabels } from './service/labels.ts';
 export { type MeshMode, meshModes, parseMeshModes } from './service/mesh.ts';
+export { type PayloadFile, payloadFiles } from './service/payload-files.ts';
 export {
   balanceOf,
   type DrainRules,

@@ -5,6 +5,7 @@ import type {
   NodeId,
   NodeRole,
   NodeSpec,
+  Payload,
   Task,
   TaskId,
   TaskStatus,
@@ -55,6 +56,10 @@ export interface Assignments {
   /** Templates that the tasks above name and the agent was not sent yet in this session. */
   readonly templates: readonly TaskTemplate[];
   readonly removedTemplates: readonly string[];
+  /** Secrets and configs of the tasks that may be started, ahead of the first that needs them, */
+  readonly payloads?: readonly Payload[];
+  /** and the ids of those that none needs any more. */
+  readonly removedPayloads?: readonly string[];
   /** Of the networks that the node is part of: what is new or different, */
   readonly facts?: readonly NetworkFact[];
   /** and what is no more, by `networkFactKey`. With a network itself all that is in it goes. */

@@ -158,6 +158,8 @@ const assignments = object(
     appliesTo: fence,
     set: count,
     part: object({ number: count, isLast: bool }),
+    payloads: list(object({ ID: filledText, Data: text, IsTemplate: bool })),
+    removedPayloads: list(filledText),
     facts: list(networkFact),
     removedFacts: list(filledText),
   },

@@ -6,6 +6,8 @@ import type { AgentMessage, ManagerMessage } from './messages.ts';
  */
 export interface Connection<Send, Receive> {
   send(message: Send): void;
+  /** While some of what was sent has not left yet: resolves when it has, or never will. Absent where nothing ever waits. */
+  backlog?(): Promise<void> | undefined;
   /** Set once, before the first turn ends; messages that came earlier are delivered then. */
   onMessage(listener: (message: Receive) => void): void;
   onClose(listener: (reason: string) => void): void;

@@ -10,12 +10,14 @@ export const fastGroups = [
   'init',
   'swarm',
   'nodes',
+  'secrets',
+  'configs',
   'networks',
   'service-create',
   'service-list',
 ] as const;
 
-/** All groups of the recording but those whose families are not built at all (secrets, configs) and the one of two nodes, which has a test of its own. */
+/** All groups of the recording but the one of two nodes, which has a test of its own. */
 export const builtGroups = [...fastGroups, 'service-update', 'tasks', 'service-delete', 'events', 'leave'] as const;
 
 /** States that never come here, or that nothing asked of later depends on: a network has its subnet when its creation is answered. */

@@ -4,10 +4,6 @@ import { run } from '../e2e/harness/command.ts';
 import type { Daemon } from '../e2e/harness/daemon.ts';
 import { engineKinds, makeBed } from '../e2e/harness/engines.ts';
 import { OwnNetwork } from '../e2e/harness/network.ts';
-import { expectedFailures, partsNotBuilt } from './cli-walk-failures.ts';
-
-/** In the order that the walk takes them. Those about secrets, configs and stacks (with both) come with what they are about. */
-const groups = ['swarm', 'node', 'network', 'service', 'update', 'job', 'logs', 'data', 'leave'];
 
 /** How long the walk lets a service converge; a monitor period and a restart fit in twice. */
 const CONVERGE_SECONDS = 15;
@@ -15,7 +11,7 @@ const CONVERGE_SECONDS = 15;
 const WALK_TIMEOUT_MS = 600_000;
 
 /** Fewer would mean that the walk lost a group. */
-const LEAST_CHECKS = 229;
+const LEAST_CHECKS = 290;
 
 interface Walk {
   readonly checks: readonly string[];
@@ -28,11 +24,10 @@ interface Walk {
 async function walk(daemon: Daemon): Promise<Walk> {
   const env = {
     DOCKER_HOST: `unix://${daemon.socket}`,
-    WITHOUT: partsNotBuilt.join(' '),
     WAIT: String(CONVERGE_SECONDS),
   };
   const script = join(import.meta.dirname, 'cli-walk.sh');
-  const { stdout } = await run('bash', [script, ...groups], { env, timeoutMs: WALK_TIMEOUT_MS });
+  const { stdout } = await run('bash', [script], { env, timeoutMs: WALK_TIMEOUT_MS });
   const checks: string[] = [];
   const failures = new Map<string, string>();
   let failing: string | undefined;
@@ -58,40 +53,17 @@ describe.concurrent('the docker CLI walks through swarm mode', () => {
     const bed = await makeBed(engine, { network: await OwnNetwork.make() });
     try {
       const { checks, failures, planned } = await walk(bed.daemon);
-      const here = expectedFailures.filter((failure) => failure.engine === undefined || failure.engine === engine);
-      const expected = new Set(here.flatMap((failure) => failure.checks));
-      const unexpected = [...failures].filter(([name]) => !expected.has(name));
-      expect(unexpected).toEqual([]);
-      expect([...expected].filter((name) => !failures.has(name))).toEqual([]);
+      expect([...failures]).toEqual([]);
       expect(planned).toBe(checks.length);
       expect(checks.length).toBeGreaterThan(LEAST_CHECKS);
+      if (engine === 'embedded') {
+        const { status, stderr } = await bed.daemon.docker(['network', 'create', 'net']);
+        const refusal =
+          'creating networks of one machine (docker network create --driver bridge) is not implemented yet';
+        expect([status, stderr]).toEqual([1, expect.stringContaining(refusal)]);
+      }
     } finally {
       await bed.dispose();
     }
   });
-});
-
-test('what is not built is refused in words that name it', async () => {
-  const bed = await makeBed('embedded');
-  try {
-    const { daemon } = bed;
-    await daemon.initSwarm();
-    const create = ['service', 'create', '--detach', '--no-resolve-image'];
-    const refusals: ReadonlyArray<readonly [args: readonly string[], what: string, input?: string]> = [
-      [['secret', 'create', 'key', '-'], 'creating secrets (docker secret create)', 'x'],
-      [['config', 'create', 'site', '-'], 'creating configs (docker config create)', 'x'],
-      [['network', 'create', 'net'], 'creating networks of one machine (docker network create --driver bridge)'],
-      [[...create, '--secret', 'key', 'busybox'], 'looking for secrets by name (docker secret, --secret)'],
-    ];
-    for (const [args, what, input = ''] of refusals) {
-      const { status, stderr } = await daemon.docker(args, { input });
-      expect([args, status, stderr.trim()]).toEqual([
-        args,
-        1,
-        expect.stringContaining(`${what} is not implemented yet`),
-      ]);
-    }
-  } finally {
-    await bed.dispose();
-  }
 });

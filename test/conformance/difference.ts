@@ -17,13 +17,6 @@ export const notBuilt: readonly RegExp[] = [
   /^contentType: expected .* got application\/json$/,
 ];
 
-/** What the player says of a call about an object that could not be made because something is not built. */
-export const notMade: readonly RegExp[] = [
-  /^status: expected \d+ got 404$/,
-  /^message: .* got "\w+ [\w-]+ not found"$/,
-  /^contentType: expected .* got application\/json$/,
-];
-
 /** What the player says of a call that Docker accepts though it can never work. */
 export const refusedAsImpossible: readonly RegExp[] = [
   /^status: expected 20[01] got 400$/,

@@ -1,4 +1,4 @@
-import { type Difference, newVersions, notBuilt, notMade, versionHeader } from './difference.ts';
+import { type Difference, newVersions, notBuilt, versionHeader } from './difference.ts';
 
 const trailing: readonly (string | RegExp)[] = [
   /^status: expected 20[01] got 400$/,
@@ -53,32 +53,10 @@ export const swarmDifferences: readonly Difference[] = [
   { group: 'swarm', calls: ['swarm update: trailing garbage'], ours: trailing, reason: trailingReason },
   { group: 'nodes', calls: ['node update: trailing garbage'], ours: trailing, reason: trailingReason },
   { group: 'service-create', calls: [/^service create: trailing/], ours: trailing, reason: trailingReason },
-  {
-    group: 'events',
-    calls: ['events: secret create', 'events: config create'],
-    ours: notBuilt,
-    reason: 'secrets and configs are not built yet',
-  },
-  {
-    group: 'events',
-    calls: ['events: secret delete', 'events: config delete'],
-    ours: notMade,
-    reason: 'secrets and configs are not built yet',
-  },
-  {
-    group: 'events',
-    calls: ['events: secret update'],
-    ours: [
-      'status: expected 200 got 400',
-      /^message: .*invalid secret version 'unresolved'/,
-      'contentType: expected  got application/json',
-    ],
-    reason: 'secrets are not built yet: the player found no version to send',
-  },
-  {
-    group: 'events',
-    calls: ['events: stream of the swarm scope'],
-    ours: [': 17 items expected, got 11'],
-    reason: 'the six events of secrets and configs, which are not built yet, are missing',
-  },
+  ...['secret', 'config'].map((kind) => ({
+    group: `${kind}s`,
+    calls: [`${kind} create: templating other`, `${kind} list`],
+    ours: ['status: expected 201 got 400', /^message: .*unknown templating driver/, ': 9 items expected, got 8'],
+    reason: 'better: Docker takes a templating driver that does not exist; the list lacks that one',
+  })),
 ];

@@ -5,8 +5,7 @@ import { json } from '../http/answer.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { commit, managerOf } from '../manager-door.ts';
 import type { ApiPorts } from '../ports.ts';
-import { stillFits } from './service-networks.ts';
-import { acceptSpec, credentialsOf, fitToStore, readServiceSpec } from './service-spec.ts';
+import { acceptSpec, credentialsOf, fitToStore, readServiceSpec, stillFits } from './service-spec.ts';
 import { serviceWarnings } from './service-warnings.ts';
 
 /** Clients older than this expect no `Warnings` in the answer to a creation. */

@@ -72,7 +72,7 @@ export function checkPorts(view: View, spec: ServiceSpec, own?: ServiceId): void
 }
 
 /** What must still hold when a spec is written: its networks are there, its ports nobody else's. */
-export function stillFits(spec: ServiceSpec, own?: ServiceId): readonly Precondition[] {
+export function networksStillFit(spec: ServiceSpec, own?: ServiceId): readonly Precondition[] {
   const targets = new Set(
     taskNetworks(spec).flatMap(({ Target = '' }) => (isPredefinedNetwork(Target) ? [] : [Target])),
   );

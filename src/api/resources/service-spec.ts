@@ -10,10 +10,10 @@ import {
   serviceSpecSchema,
   unbuiltField,
 } from '../../model/index.ts';
-import type { View } from '../../store/index.ts';
+import type { Precondition, View } from '../../store/index.ts';
 import { readDocument } from '../document.ts';
 import { type Exchange, MAX_SPEC_BYTES } from '../http/exchange.ts';
-import { checkPorts, withNetworkIds } from './service-networks.ts';
+import { checkPorts, networksStillFit, withNetworkIds } from './service-networks.ts';
 
 export function readServiceSpec(exchange: Exchange): Promise<ServiceSpec> {
   return readDocument(exchange, serviceSpecSchema, MAX_SPEC_BYTES);
@@ -30,17 +30,28 @@ export function acceptSpec(sent: ServiceSpec, apiMinor: number): ServiceSpec {
  */
 export function fitToStore(view: View, sent: ServiceSpec, own?: ServiceId): ServiceSpec {
   const spec = withNetworkIds(view, sent);
-  const container = spec.TaskTemplate?.ContainerSpec ?? {};
-  for (const [table, references] of [
-    ['secret', secretReferences(container)],
-    ['config', configReferences(container)],
-  ] as const) {
+  for (const [table, references] of referencesOf(spec))
     checkReferencesExist(table, references, ({ id, name }) => view.get(table, id)?.Spec.Name === name);
-  }
   checkPorts(view, spec, own);
   const field = unbuiltField(spec);
   if (field !== undefined) throw new Refusal('not-built-yet', { what: field });
   return spec;
+}
+
+/** What `fitToStore` found must still be so when the spec is written. */
+export function stillFits(spec: ServiceSpec, own?: ServiceId): readonly Precondition[] {
+  const exist = referencesOf(spec).flatMap(([table, references]) =>
+    references.map(({ id }): Precondition => ({ kind: 'exists', table, id })),
+  );
+  return [...networksStillFit(spec, own), ...exist];
+}
+
+function referencesOf({ TaskTemplate }: ServiceSpec) {
+  const container = TaskTemplate?.ContainerSpec ?? {};
+  return [
+    ['secret', secretReferences(container)],
+    ['config', configReferences(container)],
+  ] as const;
 }
 
 /** The credentials that a client sent along, kept as they came: they are the agent's to read. */

@@ -17,8 +17,7 @@ import { versionOf } from '../http/query.ts';
 import { findObject } from '../lookup.ts';
 import { commit, managerOf } from '../manager-door.ts';
 import type { ApiPorts } from '../ports.ts';
-import { stillFits } from './service-networks.ts';
-import { acceptSpec, credentialsOf, fitToStore, readServiceSpec } from './service-spec.ts';
+import { acceptSpec, credentialsOf, fitToStore, readServiceSpec, stillFits } from './service-spec.ts';
 import { serviceWarnings } from './service-warnings.ts';
 
 const PLACEHOLDER_NAME = 'unnamed';

@@ -1,20 +1,35 @@
 import { Refusal } from '../../base/index.ts';
-import type { Config, Secret } from '../../model/index.ts';
-import type { View } from '../../store/index.ts';
+import {
+  acceptConfigSpec,
+  acceptSecretSpec,
+  type Config,
+  type ConfigId,
+  canonicalSecretSpec,
+  checkOnlyLabels,
+  checkUnused,
+  configSpecSchema,
+  newId,
+  type PayloadKind,
+  payloadOf,
+  type Secret,
+  type SecretId,
+  type SecretSpec,
+  secretSpecSchema,
+  timestamp,
+} from '../../model/index.ts';
+import type { Change } from '../../store/index.ts';
+import { readDocument } from '../document.ts';
 import { allowKeys, anyValue, labelsMatch, parseFilters } from '../filters.ts';
-import { type Answer, json, list } from '../http/answer.ts';
+import { type Answer, empty, json, list } from '../http/answer.ts';
 import { type Exchange, MAX_DATA_BODY_BYTES } from '../http/exchange.ts';
 import { versionOf } from '../http/query.ts';
 import type { Route } from '../http/router.ts';
 import { findObject } from '../lookup.ts';
-import { freshView, managerOf } from '../manager-door.ts';
+import { commit, freshView, managerOf } from '../manager-door.ts';
 import type { ApiPorts } from '../ports.ts';
 import { type Shown, showConfig, showSecret } from '../show.ts';
 
-/**
- * Secrets and configs: reading works, so that clients that look before they act go on; writing is refused by name until it is
- * built. What Docker refuses before it looks at the wish (no manager, no version, no such object) is refused so here too.
- */
+/** Secrets and configs: made once, and changed in their labels alone. The data of a secret is never shown. */
 export function storedDataRoutes(ports: ApiPorts): readonly Route[] {
   return (['secret', 'config'] as const).flatMap((table): Route[] => [
     { method: 'GET', path: `/${table}s`, handle: (exchange) => listData(ports, exchange, table) },
@@ -25,15 +40,10 @@ export function storedDataRoutes(ports: ApiPorts): readonly Route[] {
   ]);
 }
 
-type DataTable = 'secret' | 'config';
-
-async function listData(ports: ApiPorts, exchange: Exchange, table: DataTable): Promise<Answer> {
+async function listData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<Answer> {
   const filters = parseFilters(exchange.query);
   const view = await freshView(ports.swarm, exchange.signal);
-  allowKeys(filters, 'id', 'name', 'names', 'label');
-  // The CLI looks so for what a service is to have, and would call it missing: that would blame the caller.
-  if (filters.has('name') || filters.has('names'))
-    throw new Refusal('not-built-yet', { what: `looking for ${table}s by name (docker ${table}, --${table})` });
+  allowKeys(filters, 'id', 'name', 'label', ...(table === 'secret' ? ['names'] : []));
   return list(view.list(table), (object) => {
     const name = object.Spec.Name ?? '';
     const isWanted =
@@ -45,33 +55,77 @@ async function listData(ports: ApiPorts, exchange: Exchange, table: DataTable): 
   });
 }
 
-async function inspectData(ports: ApiPorts, exchange: Exchange, table: DataTable): Promise<Answer> {
+async function inspectData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<Answer> {
   const view = await freshView(ports.swarm, exchange.signal);
   return json(showData(table, findObject(view, table, exchange.param('id')), exchange.apiMinor));
 }
 
-async function createData(ports: ApiPorts, exchange: Exchange, table: DataTable): Promise<Answer> {
-  await exchange.readBody(MAX_DATA_BODY_BYTES);
+async function createData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<Answer> {
+  const sent = await readSpec(exchange, table);
   managerOf(ports.swarm);
-  throw new Refusal('not-built-yet', { what: `creating ${table}s (docker ${table} create)` });
+  const { Data = '', ...Spec } = (table === 'secret' ? acceptSecretSpec : acceptConfigSpec)(sent, exchange.apiMinor);
+  const { Name: name = '' } = Spec;
+  const id = newId(ports.random);
+  await commit(ports.swarm, exchange.signal, `the ${table}`, (view, now) => {
+    if (view.byName(table, name).length > 0) throw new Refusal('payload-name-taken', { object: table, name });
+    const meta = { Version: { Index: 0 }, CreatedAt: timestamp(now), UpdatedAt: timestamp(now) };
+    const object: Secret | Config =
+      table === 'secret'
+        ? { ID: id as SecretId, ...meta, Spec, Internal: { Revision: 0, Data } }
+        : { ID: id as ConfigId, ...meta, Spec: { ...Spec, Data }, Internal: { Revision: 0 } };
+    return {
+      preconditions: [
+        { kind: 'absent', table, id },
+        { kind: 'nameFree', table, name },
+      ],
+      changes: [written(table, object)],
+    };
+  });
+  return json({ ID: id }, 201);
 }
 
-async function updateData(ports: ApiPorts, exchange: Exchange, table: DataTable): Promise<Answer> {
-  await exchange.readBody(MAX_DATA_BODY_BYTES);
-  versionOf(exchange.query, table);
-  return refuseWrite(managerOf(ports.swarm).view(), exchange, table, `updating ${table}s (docker ${table} update)`);
+async function updateData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<Answer> {
+  const sent = canonicalSecretSpec(await readSpec(exchange, table), exchange.apiMinor);
+  const index = versionOf(exchange.query, table);
+  await commit(ports.swarm, exchange.signal, `the ${table}`, (view) => {
+    const stored = findObject(view, table, exchange.param('id'));
+    checkOnlyLabels({ ...stored.Spec, Data: payloadOf(stored).Data }, sent);
+    if (index !== stored.Version.Index) throw new Refusal('update-out-of-sequence');
+    const { Labels: _before, ...kept } = stored.Spec;
+    const Spec = { ...kept, ...(sent.Labels && { Labels: sent.Labels }) };
+    return {
+      preconditions: [{ kind: 'version', table, id: stored.ID, index }],
+      changes: [written(table, { ...stored, Spec })],
+    };
+  });
+  return empty();
 }
 
-function deleteData(ports: ApiPorts, exchange: Exchange, table: DataTable): Answer {
-  return refuseWrite(managerOf(ports.swarm).view(), exchange, table, `removing ${table}s (docker ${table} rm)`);
+async function deleteData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<Answer> {
+  await commit(ports.swarm, exchange.signal, `the ${table}`, (view) => {
+    const { ID: id, Spec } = findObject(view, table, exchange.param('id'));
+    checkUnused(table, { id, name: Spec.Name ?? '' }, view.servicesUsing(table, id));
+    return {
+      preconditions: [
+        { kind: 'exists', table, id },
+        { kind: 'unused', table, id },
+      ],
+      changes: [{ kind: 'remove', table, id }],
+    };
+  });
+  return empty(204);
 }
 
-function showData(table: DataTable, object: Secret | Config, apiMinor: number): Shown {
+/** That of a config is that of a secret without a driver. */
+function readSpec(exchange: Exchange, table: PayloadKind): Promise<SecretSpec> {
+  return readDocument(exchange, table === 'secret' ? secretSpecSchema : configSpecSchema, MAX_DATA_BODY_BYTES);
+}
+
+function written(table: PayloadKind, object: Secret | Config): Change {
+  return { kind: 'put', table, object, newVersion: true } as Change; // the object is of the table
+}
+
+function showData(table: PayloadKind, object: Secret | Config, apiMinor: number): Shown {
   // The object is of the table.
   return table === 'secret' ? showSecret(object as Secret, apiMinor) : showConfig(object as Config, apiMinor);
-}
-
-function refuseWrite(view: View, exchange: Exchange, table: DataTable, what: string): never {
-  findObject(view, table, exchange.param('id'));
-  throw new Refusal('not-built-yet', { what });
 }

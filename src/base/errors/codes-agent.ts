@@ -27,6 +27,27 @@ export const agentErrors = {
     kind: 'invalid',
     text: ({ type }) => `invalid MountType: "${type}"`,
   },
+  'payload-awaited': {
+    kind: 'unavailable',
+    text: ({ kind, name }) => `waiting for a manager to send ${kind} ${name}: nodes keep none on their disks`,
+  },
+  'payload-gone': {
+    kind: 'notFound',
+    text: ({ kind, name }) => `${kind} ${name} not found: it was removed; update the service to one that exists`,
+  },
+  'payload-not-expanded': {
+    kind: 'invalid',
+    text: ({ kind, name, reason }) => `failed to expand templated ${kind} ${name}: ${reason}`,
+  },
+  'payloads-no-memory': {
+    kind: 'internal',
+    text: ({ directory, reason }) =>
+      `secrets and configs are not written to a disk, and ${directory} is on one: give the daemon a runDirectory on a tmpfs, or the right to mount one (${reason})`,
+  },
+  'payloads-not-written': {
+    kind: 'internal',
+    text: ({ reason }) => `the node can't write the task's secrets and configs: ${reason}`,
+  },
   'task-template-missing': {
     kind: 'internal',
     text: ({ taskId, specVersion }) => `the managers sent no specification ${specVersion} for task ${taskId}`,

@@ -57,7 +57,9 @@ export const apiErrors = {
   'invalid-version': {
     kind: 'invalid',
     text: ({ object, value, why }) =>
-      `invalid ${object} version '${value}': strconv.ParseUint: parsing ${JSON.stringify(value)}: ${why}`,
+      object === 'secret' || object === 'config'
+        ? `invalid ${object} version`
+        : `invalid ${object} version '${value}': strconv.ParseUint: parsing ${JSON.stringify(value)}: ${why}`,
   },
   'invalid-bool': {
     kind: 'invalid',
@@ -243,6 +245,11 @@ export const apiErrors = {
     kind: 'unavailable',
     text: ({ object }) =>
       `${object} was changed by somebody else again and again while this call was served, try again`,
+  },
+  'payload-name-taken': {
+    kind: 'conflict',
+    rpc: 'AlreadyExists',
+    text: ({ object, name }) => `${object} ${name} already exists`,
   },
   'service-name-taken': {
     kind: 'conflict',

@@ -1,10 +1,13 @@
 import { readFile, rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import { type Agent, type AgentOptions, createAgent, fileStateStorage } from '../../agent/index.ts';
 import { messageOf } from '../../base/index.ts';
 import { certificateFacts, readKeyFile, type StoredIdentity } from '../../ca/index.ts';
 import type { NodeId } from '../../model/index.ts';
 import { memoryTransport } from '../../rpc/index.ts';
+import { ownerOf } from '../engines/embedded.ts';
 import type { EngineContext, NodeEngine } from '../engines/node-engine.ts';
+import { TmpfsFiles } from '../engines/tmpfs-files.ts';
 import type { MemberContext } from './member-context.ts';
 import { type Member, readMember } from './member-file.ts';
 import { judgeByRoot } from './node-judges.ts';
@@ -17,6 +20,7 @@ export async function agentBasics(
   { clock, random, log, node, configuration }: EngineContext & { readonly node: NodeEngine },
   directory: SwarmDirectory,
 ): Promise<Omit<AgentOptions, 'nodeId' | 'transport'>> {
+  const { runDirectory, stateDirectory } = configuration;
   return {
     clock,
     random,
@@ -24,6 +28,7 @@ export async function agentBasics(
     bootId: (await readFile('/proc/sys/kernel/random/boot_id', 'utf8')).trim(),
     engine: node.engine,
     state: fileStateStorage(directory.agentFile),
+    files: await TmpfsFiles.open(join(runDirectory, `${ownerOf(stateDirectory)}-secrets`)),
     network: node.network,
     prefersLocalImages: configuration.preferLocalImages,
   };

@@ -1,33 +1,48 @@
+import type { Payload } from '../../model/index.ts';
 import type { Assignments } from '../../rpc/index.ts';
 
 /** What assignments say, apart from their kind and place. */
 export type AssignmentContent = Required<Pick<Assignments, (typeof kinds)[number]>>;
 
 /** In the order in which an agent can obey them. */
-const kinds = ['facts', 'templates', 'tasks', 'removedTasks', 'removedTemplates', 'removedFacts'] as const;
+const kinds = [
+  'facts',
+  'payloads',
+  'templates',
+  'tasks',
+  'removedTasks',
+  'removedTemplates',
+  'removedPayloads',
+  'removedFacts',
+] as const;
 
 /** Tasks of one part: 0.5 MB, which the manager packs and the agent obeys in 10 ms each; heartbeats pass between two parts. */
 export const MAX_PART_TASKS = 500;
 const MAX_PART_TEMPLATES = 50;
 /** 0.2 MB. */
 const MAX_PART_FACTS = 1_000;
+/** Of secrets and configs; a larger one travels alone. */
+const MAX_PART_PAYLOAD_BYTES = 500_000;
 
 export const nothing: AssignmentContent = {
   facts: [],
+  payloads: [],
   templates: [],
   tasks: [],
   removedTasks: [],
   removedTemplates: [],
+  removedPayloads: [],
   removedFacts: [],
 };
 
 /**
  * The content in parts, at least one, in the order in which an agent can obey them: templates come before the tasks that name them,
- * and are withdrawn after those that did; so do the networks that they are in.
+ * and are withdrawn after those that did; so do their secrets and configs, and the networks that they are in.
  */
 export function contentParts(content: AssignmentContent, partTasks = MAX_PART_TASKS): AssignmentContent[] {
   const parts = [
     ...slices(content.facts, MAX_PART_FACTS).map((facts) => ({ ...nothing, facts })),
+    ...slicesBySize(content.payloads).map((payloads) => ({ ...nothing, payloads })),
     ...slices(content.templates, MAX_PART_TEMPLATES).map((templates) => ({ ...nothing, templates })),
     ...slices(content.tasks, partTasks).map((tasks) => ({ ...nothing, tasks })),
     ...slices(content.removedTasks, partTasks).map((removedTasks) => ({ ...nothing, removedTasks })),
@@ -35,6 +50,7 @@ export function contentParts(content: AssignmentContent, partTasks = MAX_PART_TA
       ...nothing,
       removedTemplates,
     })),
+    ...slices(content.removedPayloads, partTasks).map((removedPayloads) => ({ ...nothing, removedPayloads })),
     ...slices(content.removedFacts, MAX_PART_FACTS).map((removedFacts) => ({ ...nothing, removedFacts })),
   ];
   return joined(parts);
@@ -75,10 +91,12 @@ function hasSameKind(a: AssignmentContent, b: AssignmentContent): boolean {
 function merged(a: AssignmentContent, b: AssignmentContent): AssignmentContent {
   return {
     facts: [...a.facts, ...b.facts],
+    payloads: [...a.payloads, ...b.payloads],
     templates: [...a.templates, ...b.templates],
     tasks: [...a.tasks, ...b.tasks],
     removedTasks: [...a.removedTasks, ...b.removedTasks],
     removedTemplates: [...a.removedTemplates, ...b.removedTemplates],
+    removedPayloads: [...a.removedPayloads, ...b.removedPayloads],
     removedFacts: [...a.removedFacts, ...b.removedFacts],
   };
 }
@@ -86,5 +104,20 @@ function merged(a: AssignmentContent, b: AssignmentContent): AssignmentContent {
 function slices<T>(items: readonly T[], size: number): T[][] {
   const all: T[][] = [];
   for (let from = 0; from < items.length; from += size) all.push(items.slice(from, from + size));
+  return all;
+}
+
+function slicesBySize(payloads: readonly Payload[]): Payload[][] {
+  const all: Payload[][] = [];
+  let roomBytes = 0;
+  for (const payload of payloads) {
+    const sizeBytes = payload.ID.length + payload.Data.length;
+    if (sizeBytes > roomBytes) {
+      all.push([]);
+      roomBytes = MAX_PART_PAYLOAD_BYTES;
+    }
+    all.at(-1)?.push(payload);
+    roomBytes -= sizeBytes;
+  }
   return all;
 }

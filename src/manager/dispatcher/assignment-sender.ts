@@ -23,6 +23,7 @@ export interface AssignmentSenderOptions {
 export class AssignmentSender {
   readonly #options: AssignmentSenderOptions;
   readonly #dirty = new Set<Session>();
+  readonly #heldBack = new WeakSet<Session>();
   readonly #answers: CompleteAnswers;
   #isFlushing = false;
 
@@ -56,9 +57,7 @@ export class AssignmentSender {
   /** Everything that the session's node should run. */
   sendComplete(session: Session): void {
     this.#guard(session, () => session.sendComplete(this.#options.view, this.#options.fence()));
-    if (!session.isDue) return;
-    this.#dirty.add(session);
-    this.flushSoon();
+    this.#goOn(session);
   }
 
   /** The session's agent asks for everything. */
@@ -81,6 +80,7 @@ export class AssignmentSender {
     let sent = 0;
     for (const session of this.#dirty) {
       this.#dirty.delete(session);
+      if (this.#isHeldBack(session)) continue;
       this.#guard(session, () => session.sendChanges(view, fence()));
       const isLarge = session.isDue;
       // The rest of it comes after all others had their turn.
@@ -88,6 +88,25 @@ export class AssignmentSender {
       if (++sent % SESSIONS_PER_TURN === 0 || isLarge) await nextTurn();
     }
     this.#isFlushing = false;
+  }
+
+  /** Parts go as fast as the link takes them: the configs of a node can be more than may wait for it, and heartbeats are answered behind them. */
+  #isHeldBack(session: Session): boolean {
+    if (this.#heldBack.has(session)) return true;
+    const backlog = session.backlog();
+    if (backlog === undefined) return false;
+    this.#heldBack.add(session);
+    backlog.then(() => {
+      this.#heldBack.delete(session);
+      this.#goOn(session);
+    });
+    return true;
+  }
+
+  #goOn(session: Session): void {
+    if (!session.isDue) return;
+    this.#dirty.add(session);
+    this.flushSoon();
   }
 
   /** What can't be sent must not be forgotten silently: the agent gets all anew, or at least an end. */

@@ -12,6 +12,7 @@ import { type AssignmentContent, nothing } from './assignment-parts.ts';
 import { AssignmentQueue } from './assignment-queue.ts';
 import { LogStreams } from './log-streams.ts';
 import { factAt, factsOfNetwork } from './network-facts.ts';
+import { SentPayloads } from './sent-payloads.ts';
 
 export interface SessionOptions {
   readonly id: string;
@@ -46,6 +47,7 @@ export class Session {
   readonly #queue: AssignmentQueue;
   readonly #sent = new Map<TaskId, AssignedTask>();
   readonly #templates = new Map<string, { template: TaskTemplate; tasks: number }>();
+  #payloads = new SentPayloads();
   /** That the node is part of, as it was told. */
   readonly networks = new Set<NetworkId>();
   #dirtyTasks = new Set<TaskId>();
@@ -90,6 +92,11 @@ export class Session {
   get isDue(): boolean {
     if (this.isEnded || this.#fence === undefined) return false;
     return !this.#queue.isEmpty || this.#dirtyTasks.size > 0 || this.#dirtyFacts.size > 0 || this.#needsTemplates;
+  }
+
+  /** Where the next part of a large set has to wait: resolves when the one before it has left. */
+  backlog(): Promise<void> | undefined {
+    return this.#queue.isEmpty ? undefined : this.#connection.backlog?.();
   }
 
   noteTask(taskId: TaskId): void {
@@ -137,7 +144,11 @@ export class Session {
       if (assigned !== undefined) tasks.push(assigned);
     }
     const templates: TaskTemplate[] = [];
-    for (const task of tasks) this.#keep(view, task, templates);
+    this.#payloads = new SentPayloads();
+    for (const task of tasks) {
+      this.#keep(view, task, templates);
+      this.#payloads.follow(view, task.ID, task);
+    }
     this.#fence = fence;
     this.#networksAt = fence.index;
     this.#sets += 1;
@@ -145,7 +156,7 @@ export class Session {
       const network = view.get('network', id);
       return network === undefined ? [] : [...factsOfNetwork(view, network, this.nodeId)];
     });
-    this.#queue.sendComplete({ ...nothing, facts, tasks, templates }, fence, this.#sets);
+    this.#queue.sendComplete({ ...nothing, facts, tasks, templates, ...this.#payloads.take() }, fence, this.#sets);
   }
 
   /**
@@ -168,6 +179,7 @@ export class Session {
     for (const id of dirty) {
       const before = this.#sent.get(id);
       const after = assignedTask(view, this.nodeId, id);
+      this.#payloads.follow(view, id, after);
       if (before !== undefined && after !== undefined && isSameAssignment(before, after)) continue;
       if (after !== undefined) {
         tasks.push(after);
@@ -181,7 +193,14 @@ export class Session {
     // After the new ones are counted, so that a template that is still named is not withdrawn.
     const removedTemplates = dropped.flatMap((task) => this.#release(task));
     if (this.#needsTemplates) this.#refreshTemplates(view, templates);
-    const content = { tasks, removedTasks, templates, removedTemplates, ...this.#takeFacts(view) };
+    const content = {
+      tasks,
+      removedTasks,
+      templates,
+      removedTemplates,
+      ...this.#payloads.take(),
+      ...this.#takeFacts(view),
+    };
     if (Object.values(content).every(({ length }) => length === 0)) return;
     this.#fence = fence;
     this.#queue.sendIncrement(content, fence, appliesTo);

@@ -1,5 +1,6 @@
 import { Refusal } from '../../base/index.ts';
 import type { ContainerSpec } from './container-spec.ts';
+import { checkPayloadFiles } from './payload-files.ts';
 import type { ServiceSpec } from './service-spec.ts';
 
 /** A secret or config that a service's spec refers to; the store must have one with this id and name. */
@@ -49,7 +50,7 @@ export function checkUnused(
     if (references.some(({ id }) => id === target.id)) users.push(Spec.Name ?? '');
   }
   if (users.length === 0) return;
-  const facts = { object, name: target.name, services: users.join(', '), isMany: users.length > 1 };
+  const facts = { object, name: target.name, services: users.sort().join(', '), isMany: users.length > 1 };
   throw new Refusal('object-in-use', facts);
 }
 
@@ -57,6 +58,7 @@ export function checkUnused(
 export function checkReferences(container: ContainerSpec): void {
   checkFiles('secret', secretsOf(container));
   checkFiles('config', configsOf(container));
+  checkPayloadFiles(container);
   const id = container.Privileges?.CredentialSpec?.Config ?? '';
   if (id === '') return;
   const isThere = configsOf(container).some((config) => config.isRuntime && config.id === id);

@@ -13,7 +13,6 @@ interface Feature {
 }
 
 const container = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec ?? {};
-const filled = (values: readonly unknown[] | undefined) => (values?.length ?? 0) > 0;
 const hasMount = (spec: ServiceSpec, type: string) => (container(spec).Mounts ?? []).some(({ Type }) => Type === type);
 const logDrivers = new Set(['', 'none', 'json-file', 'local']);
 
@@ -32,20 +31,6 @@ const features: readonly Feature[] = [
     built: false,
     reason: 'services of plugins',
     isUsed: ({ TaskTemplate }) => TaskTemplate?.PluginSpec !== undefined,
-  },
-  {
-    path: 'TaskTemplate.ContainerSpec.Secrets',
-    option: '--secret',
-    built: false,
-    reason: 'secrets',
-    isUsed: (spec) => filled(container(spec).Secrets),
-  },
-  {
-    path: 'TaskTemplate.ContainerSpec.Configs',
-    option: '--config',
-    built: false,
-    reason: 'configs',
-    isUsed: (spec) => filled(container(spec).Configs),
   },
   {
     path: 'TaskTemplate.ContainerSpec.Privileges.CredentialSpec',

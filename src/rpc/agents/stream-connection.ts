@@ -59,6 +59,10 @@ export class StreamConnection<Send extends Kind, Receive extends Kind> implement
     else if (!this.#options.stream.trySend(message)) this.#cut('too much was waiting: the receiver does not keep up');
   }
 
+  backlog(): Promise<void> | undefined {
+    return this.#options.stream.backlog();
+  }
+
   onMessage(listener: (message: Receive) => void): void {
     assert(this.#messageListener === undefined, 'a connection has one message listener');
     this.#messageListener = listener;

@@ -24,6 +24,8 @@ export interface Stream<Send, Receive> {
   send(message: Send): Promise<void>;
   /** As `send` for those who can't wait: false, and nothing is sent, when too much waits already or the stream is over. */
   trySend(message: Send): boolean;
+  /** While messages wait to be sent: resolves when none does, also because the stream is over. */
+  backlog(): Promise<void> | undefined;
   /** Nothing more from this side. What was sent still arrives. */
   end(): void;
   /** The next message, or nothing after the other side's end. Rejects when the stream was given up. One call at a time. */
@@ -79,6 +81,7 @@ export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Part
   #hasEnded = false;
   #hasSentEnd = false;
   #room: PromiseWithResolvers<void> | undefined;
+  #backlog: PromiseWithResolvers<void> | undefined;
 
   readonly #inbox: Arrived[] = [];
   #pieces: Uint8Array[] = [];
@@ -120,6 +123,11 @@ export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Part
     if (this.#why !== undefined || this.#queuedBytes > this.#options.limits.queueBytes) return false;
     this.#push(message);
     return true;
+  }
+
+  backlog(): Promise<void> | undefined {
+    if (this.#queue.length > 0) this.#backlog ??= Promise.withResolvers();
+    return this.#backlog?.promise;
   }
 
   end(): void {
@@ -176,6 +184,7 @@ export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Part
       this.#queue.shift();
       this.#queuedBytes -= PIECE_COST_BYTES;
       this.#sentOfFirst = 0;
+      if (this.#queue.length === 0) this.#endBacklog();
     }
     if (isLast) this.#noteEnd();
     if (this.#queuedBytes <= this.#options.limits.queueBytes / 2) this.#tellRoom();
@@ -225,6 +234,7 @@ export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Part
     if (this.#why !== undefined || this.#isOver) return;
     this.#why = why;
     this.#queue.length = 0;
+    this.#endBacklog();
     this.#dropPieces();
     this.#settleClosed(why);
     // Whoever does not wait for them has `closed`.
@@ -256,6 +266,11 @@ export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Part
     if (this.#isQueued) return;
     this.#isQueued = true;
     this.#options.carrier.enqueue(this);
+  }
+
+  #endBacklog(): void {
+    this.#backlog?.resolve();
+    this.#backlog = undefined;
   }
 
   #tellRoom(): void {

@@ -38,6 +38,22 @@ export const messageBugs: readonly Bug[] = [
     },
   },
   {
+    name: 'withheld-secret',
+    about: 'increments come without the secrets of their tasks',
+    seams: () => ({ toAgent: changedAssignments((assignments) => ({ ...assignments, payloads: [] })) }),
+  },
+  {
+    name: 'unwritten-secret',
+    about: 'the files of a task are taken to be there',
+    seams: () => ({ taskFiles: (files) => Object.assign(files, { isWhole: async () => true }) }),
+  },
+  {
+    name: 'lingering-secret',
+    about: 'the secrets of a task that has ended stay on its node',
+    often: [],
+    seams: () => ({ taskFiles: (files) => Object.assign(files, { empty: async () => undefined }) }),
+  },
+  {
     name: 'emptied-increment',
     about: 'now and then an increment comes without its tasks',
     turmoilMs: 60_000,

@@ -26,6 +26,7 @@ import { placesAsAsked } from './places-as-asked.ts';
 import { reservationsFit } from './reservations-fit.ts';
 import { restartsAsAsked } from './restarts-as-asked.ts';
 import { runningMeansHealthy } from './running-means-healthy.ts';
+import { secretsWhereNeeded } from './secrets-where-needed.ts';
 import { statesEnd } from './states-end.ts';
 import { statesGoForward } from './states-go-forward.ts';
 import { stoppedWhenWithdrawn } from './stopped-when-withdrawn.ts';
@@ -50,6 +51,7 @@ export const invariants: readonly Invariant[] = [
   stoppedWhenWithdrawn,
   namesLeadToWhoRuns,
   noRefusalOfOurs,
+  secretsWhereNeeded,
   oneContainerPerTask,
   indexesEqualRebuild,
   acknowledgedWritesStay,

@@ -1,7 +1,7 @@
 import type { Invariant } from './invariant.ts';
 
-/** How an agent says that it was not told what it needs. */
-const WITHOUT_TEMPLATE = 'the managers sent no specification';
+/** How an agent says that it was not told what it needs. No run removes a secret. */
+const NOT_TOLD = /^the managers sent no specification|^secret \S+ not found/;
 
 /** A task ends because of its image, its container or its machine, never because a message or a template was missing. */
 export const noRefusalOfOurs: Invariant = {
@@ -12,7 +12,7 @@ export const noRefusalOfOurs: Invariant = {
       for (const changed of changes) {
         if (changed.table !== 'task' || changed.after?.Status.Err === undefined) continue;
         const { ID, Status } = changed.after;
-        if (Status.Err?.startsWith(WITHOUT_TEMPLATE)) world.fail('no-refusal-of-ours', `task ${ID}: ${Status.Err}`);
+        if (NOT_TOLD.test(Status.Err ?? '')) world.fail('no-refusal-of-ours', `task ${ID}: ${Status.Err}`);
       }
     },
   }),

@@ -37,6 +37,8 @@ export const wishSchema = Type.Object(
     networks: Type.Optional(Type.Array(Type.String())),
     /** Ports on all nodes; 0 is one that the cluster chooses. */
     ports: Type.Optional(Type.Array(Type.Integer({ minimum: 0 }))),
+    /** The name of a secret that its tasks get. */
+    secret: Type.Optional(Type.String()),
     /** A health check of the service's own, or none whatever the image has. */
     health: Type.Optional(Type.Union([Type.Literal('own'), Type.Literal('none')])),
     /** How its tasks leave a drained node, where not as its updates, and how long they wait for that. */

@@ -5,6 +5,7 @@ import { between, happens, pick, streamOf } from '../virtual/index.ts';
 import { type ImageKind, imageOf, runsNever } from '../world/images.ts';
 import { firstNetworks, networkAnew, networkRequest, wired } from './networks.ts';
 import { firstLabels, labelRequest, placed } from './placement.ts';
+import { withSecret } from './secrets.ts';
 
 interface Hosts {
   readonly managers: readonly string[];
@@ -44,10 +45,12 @@ export function drawRequests({ workload, turmoilMs }: SizedPlan, hosts: Hosts, s
   const drains = streamOf(seed, 'drains');
   const wires = streamOf(seed, 'networks');
   const places = streamOf(seed, 'places');
+  const secrets = streamOf(seed, 'secrets');
   const known = new Map<string, Wish>();
   const drained = new Set<string>();
   const drawing: Drawing = { workers: hosts.workers, known, random, drains };
-  const finished = (request: Request) => placed(wired(request, wires), modeOf(request, known), places);
+  const finished = (request: Request) =>
+    placed(wired(withSecret(request, secrets), wires), modeOf(request, known), places);
   const first = [...firstNetworks(wires), ...firstLabels(hosts.workers, places)];
   const events: ScenarioEvent[] = first.map((request, at) => ({ atMs: 10 * (at + 1), request }));
   // The cluster fills within the first seconds.

@@ -7,6 +7,7 @@ import {
 } from '../../model/index.ts';
 import type { Wish } from '../plan/request.ts';
 import { kindOf, runsNever } from '../world/images.ts';
+import { secretsOf } from './secrets.ts';
 
 /** The label that says which request wrote a spec; changing it restarts nothing. */
 export const REQUEST_LABEL = 'sim.request';
@@ -29,7 +30,12 @@ export function specOf(name: string, wish: Wish, request: number, force = 0): Se
       Name: name,
       Labels: { [REQUEST_LABEL]: String(request), [WISH_LABEL]: JSON.stringify(wish), ...labelsOf(wish) },
       TaskTemplate: {
-        ContainerSpec: { Image: wish.image, StopGracePeriod: wish.graceMs * NANOSECONDS, ...healthOf(wish) },
+        ContainerSpec: {
+          Image: wish.image,
+          StopGracePeriod: wish.graceMs * NANOSECONDS,
+          ...healthOf(wish),
+          ...secretsOf(wish),
+        },
         RestartPolicy: {
           Condition: wish.condition,
           Delay: restartDelayMs(wish) * NANOSECONDS,

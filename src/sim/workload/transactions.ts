@@ -14,6 +14,7 @@ import type { Transaction, View } from '../../store/index.ts';
 import type { Request } from '../plan/request.ts';
 import { networkTransaction, stillFits, withNetworkIds } from './networks.ts';
 import { DISK_LABEL } from './placement.ts';
+import { missingSecrets } from './secrets.ts';
 import { specOf, wishOf } from './service-spec.ts';
 
 /** What the API makes of a request on the present state. Throws a `Refusal` where it would answer with one. */
@@ -119,7 +120,10 @@ function create(view: View, Spec: ServiceSpec, random: Random): Transaction {
       { kind: 'nameFree', table: 'service', name: Name },
       ...stillFits(Spec),
     ],
-    changes: [{ kind: 'put', table: 'service', object: withNextRun(object, undefined, at), newVersion: true }],
+    changes: [
+      ...missingSecrets(view, Spec),
+      { kind: 'put', table: 'service', object: withNextRun(object, undefined, at), newVersion: true },
+    ],
   };
 }
 
@@ -171,6 +175,6 @@ function writing(view: View, service: Service, changed: Service): Transaction {
       { kind: 'revision', table: 'service', id: service.ID, revision: service.Internal.Revision },
       ...stillFits(object.Spec, service),
     ],
-    changes: [{ kind: 'put', table: 'service', object, newVersion: true }],
+    changes: [...missingSecrets(view, object.Spec), { kind: 'put', table: 'service', object, newVersion: true }],
   };
 }

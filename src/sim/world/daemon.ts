@@ -187,6 +187,7 @@ export class Daemon {
       },
       onRemoved,
       describeMore: () => ({ Internal: { Ruche: host.runs } }),
+      files: seams.taskFiles(host.files),
       state: seams.agentState(agentStorage(host.agentFile, process, random)),
     });
   }

@@ -1,3 +1,4 @@
+import { MemoryTaskFiles } from '../../agent/index.ts';
 import type { Instant, Random } from '../../base/index.ts';
 import type { ContainerEvent } from '../../engine/index.ts';
 import { SimulatedEngine } from '../../engine/simulated/index.ts';
@@ -44,6 +45,8 @@ export class Host {
   /** What its agent knows of its networks. */
   networkFacts: ReadonlyMap<string, NetworkFact> = new Map();
   readonly balancers = new Balancers();
+  /** Of this boot. */
+  files = new MemoryTaskFiles();
   engine: SimulatedEngine;
   agentFile = new AgentFile();
   readonly diskTraits: DiskTraits = { slowness: 0, hangs: 0, held: [], ambushes: new Map() };
@@ -119,6 +122,7 @@ export class Host {
     this.hasPower = false;
     this.#machine.kill();
     this.balancers.clear();
+    this.files = new MemoryTaskFiles();
     this.engine.reboot();
     this.engine.setAvailability('down');
     const { skipSync, ...faults } = this.disk.faults;

@@ -1,4 +1,4 @@
-import type { AgentStateStorage } from '../../agent/index.ts';
+import type { AgentStateStorage, TaskFiles } from '../../agent/index.ts';
 import type { Clock } from '../../base/index.ts';
 import type { Loop } from '../../control/index.ts';
 import type { Engine } from '../../engine/index.ts';
@@ -20,6 +20,7 @@ export interface Seams {
   readonly serviceLoops: (loops: readonly Loop[]) => readonly Loop[];
   readonly engine: (engine: Engine) => Engine;
   readonly agentState: (storage: AgentStateStorage) => AgentStateStorage;
+  readonly taskFiles: (files: TaskFiles) => TaskFiles;
   /** A message as it goes onto the wire; `undefined` loses it without a trace. */
   readonly toAgent: (message: ManagerMessage) => ManagerMessage | undefined;
   readonly toManager: (message: AgentMessage) => AgentMessage | undefined;
@@ -43,6 +44,7 @@ export const untouched: Seams = {
   serviceLoops: same,
   engine: same,
   agentState: same,
+  taskFiles: same,
   toAgent: same,
   toManager: same,
   askManager: same,

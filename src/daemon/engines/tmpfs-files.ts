@@ -1,0 +1,128 @@
+import { execFile } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { chmod, chown, mkdir, readdir, rm, rmdir, stat, statfs, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { promisify } from 'node:util';
+import type { TaskFile, TaskFiles } from '../../agent/index.ts';
+import { messageOf, Refusal } from '../../base/index.ts';
+import type { TaskId } from '../../model/index.ts';
+
+// <directory>/<task id>/0, 1, …   the task's files
+// <directory>/<task id>/whole     made after them, removed before them
+const WHOLE = 'whole';
+
+/** As statfs(2) calls tmpfs and ramfs. */
+const inMemory: ReadonlySet<number> = new Set([0x0102_1994, 0x8584_58f6]);
+const MOUNT_TIMEOUT_MS = 20_000;
+
+const run = (program: string, ...args: string[]) => promisify(execFile)(program, args, { timeout: MOUNT_TIMEOUT_MS });
+
+/**
+ * The secrets and configs of tasks in a directory that only the daemon's user may enter, and never on a disk: where it is not in memory
+ * anyway, as below `/run`, a tmpfs is mounted there. Both exist as long as a task has files.
+ */
+export class TmpfsFiles implements TaskFiles {
+  readonly #directory: string;
+  /** Those with a folder: most tasks have none, and cost no call of the system. */
+  readonly #tasks: Set<TaskId>;
+  #last: Promise<unknown> = Promise.resolve();
+
+  private constructor(directory: string, tasks: readonly string[]) {
+    this.#directory = directory;
+    this.#tasks = new Set(tasks as readonly TaskId[]); // nothing else is made there
+  }
+
+  /** With what earlier processes wrote there. */
+  static async open(directory: string): Promise<TmpfsFiles> {
+    return new TmpfsFiles(directory, existsSync(directory) ? await readdir(directory) : []);
+  }
+
+  pathOf(taskId: TaskId, place: number | string): string {
+    return join(this.#directory, taskId, String(place));
+  }
+
+  write(taskId: TaskId, files: readonly TaskFile[]): Promise<void> {
+    return this.#inTurn(async () => {
+      const folder = join(this.#directory, taskId);
+      this.#tasks.add(taskId);
+      try {
+        await this.#makeDirectory();
+        await rm(folder, { recursive: true, force: true });
+        await mkdir(folder);
+        for (const [place, file] of files.entries()) await writeOwned(this.pathOf(taskId, place), file);
+        await writeFile(this.pathOf(taskId, WHOLE), '');
+      } catch (cause) {
+        await this.#remove([taskId]);
+        throw cause instanceof Refusal
+          ? cause
+          : new Refusal('payloads-not-written', { reason: messageOf(cause), cause });
+      }
+    });
+  }
+
+  isWhole(taskId: TaskId): Promise<boolean> {
+    return this.#inTurn(async () => existsSync(this.pathOf(taskId, WHOLE)));
+  }
+
+  empty(taskId: TaskId): Promise<void> {
+    return this.#inTurn(async () => {
+      if (!this.#tasks.has(taskId)) return;
+      await rm(this.pathOf(taskId, WHOLE), { force: true });
+      for (const place of await readdir(join(this.#directory, taskId))) {
+        // A new file: a container that is still stopping reads the one that it has.
+        await rm(this.pathOf(taskId, place));
+        await writeFile(this.pathOf(taskId, place), '');
+      }
+    });
+  }
+
+  remove(taskId: TaskId): Promise<void> {
+    return this.#inTurn(async () => {
+      if (this.#tasks.has(taskId)) await this.#remove([taskId]);
+    });
+  }
+
+  keepOnly(isKept: (taskId: TaskId) => boolean): Promise<void> {
+    return this.#inTurn(() => this.#remove([...this.#tasks].filter((taskId) => !isKept(taskId))));
+  }
+
+  async #makeDirectory(): Promise<void> {
+    const directory = this.#directory;
+    await mkdir(directory, { recursive: true, mode: 0o700 });
+    if (inMemory.has((await statfs(directory)).type)) return;
+    try {
+      await run('mount', '-t', 'tmpfs', '-o', 'mode=0700,nosuid,nodev', 'tmpfs', directory);
+    } catch (cause) {
+      throw new Refusal('payloads-no-memory', {
+        directory: dirname(directory),
+        reason: messageOf(cause).trim(),
+        cause,
+      });
+    }
+  }
+
+  async #remove(tasks: readonly TaskId[]): Promise<void> {
+    const directory = this.#directory;
+    for (const taskId of tasks) {
+      await rm(join(directory, taskId), { recursive: true, force: true });
+      this.#tasks.delete(taskId);
+    }
+    if (this.#tasks.size > 0 || !existsSync(directory)) return;
+    const isMounted = (await stat(directory)).dev !== (await stat(dirname(directory))).dev;
+    if (isMounted) await run('umount', '--lazy', directory);
+    await rmdir(directory);
+  }
+
+  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const done = this.#last.then(work, work);
+    this.#last = done;
+    return done;
+  }
+}
+
+async function writeOwned(path: string, { bytes, uid, gid, mode }: TaskFile): Promise<void> {
+  await writeFile(path, bytes, { flag: 'wx', mode: 0o600 });
+  // A daemon without root can give nothing away, and need not to a container's root.
+  if (uid !== 0 || gid !== 0 || process.getuid?.() === 0) await chown(path, uid, gid);
+  await chmod(path, mode);
+}
