@@ -23,33 +23,47 @@ const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
  * their targets, and no others. Throws what `payloadFor` throws, and `payload-not-expanded`.
  */
 export function fileContents(plan: FilesPlan, payloadFor: (file: PayloadFile) => Payload): readonly TaskFile[] {
-  const { files, context, environment } = plan;
-  const held = files.map((file) => ({ file, payload: payloadFor(file) }));
-  const reader = (kind: PayloadKind) => (target: string) => {
-    const found = held.find(({ file }) => file.kind === kind && file.target === target);
-    if (found === undefined) throw new Error(`${kind} target ${target} not found`);
-    return utf8.decode(bytesOf(found.payload));
-  };
-  const env = (name: string) => environment.findLast((one) => one.startsWith(`${name}=`))?.slice(name.length + 1) ?? '';
-  const functions = { secret: reader('secret'), config: reader('config'), env };
-  return held.map(({ file: { kind, name, uid, gid, mode }, payload }) => {
-    const bytes = bytesOf(payload);
-    if (!payload.IsTemplate) return { bytes, uid, gid, mode };
-    try {
-      return { bytes: Buffer.from(expandTemplate(utf8.decode(bytes), context, functions)), uid, gid, mode };
-    } catch (cause) {
-      throw new Refusal('payload-not-expanded', { kind, name, reason: reasonFor(kind, messageOf(cause)) });
-    }
+  const held = plan.files.map((file) => ({ ...file, payload: payloadFor(file) }));
+  return held.map((file) => {
+    const { payload, uid, gid, mode } = file;
+    return { bytes: payload.IsTemplate ? expanded(file, held, plan) : bytesOf(payload), uid, gid, mode };
   });
+}
+
+type HeldFile = PayloadFile & { readonly payload: Payload };
+
+function expanded(file: HeldFile, held: readonly HeldFile[], { context, environment }: FilesPlan): Uint8Array {
+  let hasReadSecret = false;
+  const textOf = ({ kind, payload }: HeldFile) => {
+    hasReadSecret ||= kind === 'secret';
+    return utf8.decode(bytesOf(payload));
+  };
+  const reader = (kind: PayloadKind) => (target: string) => {
+    const found = held.find((one) => one.kind === kind && one.target === target);
+    if (found === undefined) throw new Error(`${kind} target ${target} not found`);
+    return textOf(found);
+  };
+  const env = (name: string) => environment.find((one) => one.startsWith(`${name}=`))?.slice(name.length + 1) ?? '';
+  try {
+    return Buffer.from(
+      expandTemplate(textOf(file), context, { secret: reader('secret'), config: reader('config'), env }),
+    );
+  } catch (error) {
+    // Errors quote the template and what it read, and end up in statuses and logs: not kept as a cause.
+    const message = messageOf(error).replace(/^rpc error: .*? desc = /, '');
+    throw new Refusal('payload-not-expanded', {
+      kind: file.kind,
+      name: file.name,
+      reason: hasReadSecret ? placeOf(message) : message,
+    });
+  }
+}
+
+function placeOf(message: string): string {
+  const [, line] = /^template: expansion:(\d+)/.exec(message) ?? [];
+  return line === undefined ? 'it is no UTF-8, or grows too large' : `its line ${line} is wrong`;
 }
 
 function bytesOf({ Data }: Payload): Uint8Array {
   return Buffer.from(Data, 'base64');
-}
-
-/** Errors of templates quote them, and end up in statuses and logs: of a secret they tell the line alone. */
-function reasonFor(kind: PayloadKind, message: string): string {
-  if (kind === 'config') return message.replace(/^rpc error: .*? desc = /, '');
-  const [, line] = /template: expansion:(\d+)/.exec(message) ?? [];
-  return line === undefined ? 'it is no UTF-8, or grows too large' : `its line ${line} is wrong`;
 }

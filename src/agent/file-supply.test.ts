@@ -6,6 +6,7 @@ import { ALONE_RESTART_MS } from './task-machine.ts';
 const spec = {
   Env: ['WHO={{.Service.Name}}'],
   Secrets: [{ SecretID: 's', SecretName: 'key.2', File: { Name: 'key', UID: '33', GID: '34', Mode: 0o440 } }],
+  Mounts: [{ Type: 'bind' as const, Source: '/gives/way', Target: '/etc//site' }],
   Configs: [{ ConfigID: 'c', ConfigName: 'site', File: { Name: 'etc/site', Mode: 0o444 } }],
 };
 const payload = (ID: string, text: string, IsTemplate = false): Payload => ({ ID, Data: btoa(text), IsTemplate });
@@ -62,6 +63,7 @@ test('a template reads the task, its environment and its secrets', async () => {
 });
 
 test.each([
+  [[secret, payload('c', '{{secret (secret "key")}}', true)], /config site: its line 1 is wrong$/],
   [[config], /^secret key.2 not found: it was removed/],
   [
     [secret, payload('c', '{{secret "other"}}', true), payload('other', 'x')],
@@ -75,9 +77,12 @@ test.each([
   expect(world.engine.containers()).toEqual([]);
 });
 
-test('a secret that a complete set does not name any more is forgotten', async () => {
+test.each([
+  ['a complete set does not name', { ...complete(2, [task('t'), task('u')], [template(spec)]), payloads: [config] }],
+  ['is withdrawn', increment(1, 2, { tasks: [task('u')], removedPayloads: ['s'] })],
+])('a secret that %s is forgotten', async (_how, assignments) => {
   const world = await worldOf();
-  world.manager.assign({ ...complete(2, [task('t'), task('u')], [template(spec)]), payloads: [config] });
+  world.manager.assign(assignments);
   await world.pass(1_000);
   expect([world.manager.stateOf('t'), world.manager.stateOf('u')]).toEqual(['running', 'rejected']);
 });
@@ -87,6 +92,9 @@ test('after a reboot without managers a task waits for its secrets, says so, and
   const { assignments = expect.unreachable('nothing assigned') } = world.manager;
   world.manager.goDown();
   await world.reboot();
+  await world.pass(5_000);
+  // The next process of this boot knows as well that the container did not end by itself.
+  await world.restart();
   await world.pass(ALONE_RESTART_MS + 60_000);
   expect(world.running()).toEqual([]);
   expect(world.agent.statuses().get('t' as TaskId)?.Err).toContain('waiting for a manager to send secret key.2');

@@ -1,6 +1,6 @@
 import { type Clock, messageOf, Unavailable } from '../base/index.ts';
 import type { ContainerCreate } from '../engine/index.ts';
-import type { Mount, TaskId } from '../model/index.ts';
+import { cleanPath, type Mount, type TaskId } from '../model/index.ts';
 import type { ContainerPlan } from './container-spec.ts';
 import { withDeadline } from './deadline.ts';
 import { type FilesPlan, fileContents } from './file-contents.ts';
@@ -38,7 +38,10 @@ export async function supplyFiles(
   const mounts = plan.files.map(
     ({ path }, place): Mount => ({ Type: 'bind', Source: files.pathOf(taskId, place), Target: path, ReadOnly: true }),
   );
-  return { ...create, HostConfig: { ...create.HostConfig, Mounts: [...(create.HostConfig?.Mounts ?? []), ...mounts] } };
+  // As in Swarm, a file takes the place of a mount at its path.
+  const paths = new Set(plan.files.map(({ path }) => path));
+  const others = (create.HostConfig?.Mounts ?? []).filter(({ Target = '' }) => !paths.has(cleanPath(Target)));
+  return { ...create, HostConfig: { ...create.HostConfig, Mounts: [...others, ...mounts] } };
 }
 
 function contentsOf({ payloads, log }: FileSupplyOptions, taskId: TaskId, plan: FilesPlan): readonly TaskFile[] {

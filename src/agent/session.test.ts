@@ -228,3 +228,32 @@ test.each([
   await running;
   expect(told).toEqual(roles);
 });
+
+test('a session lasts, and its heart beats, as long as a large message keeps coming', async () => {
+  const stopping = new AbortController();
+  const clock = new ManualClock();
+  const { manager, agent } = memoryPair();
+  const seen = { bytes: 0, beats: 0, isLost: false };
+  manager.onMessage(({ kind }) => {
+    if (kind === 'heartbeat') seen.beats++;
+    else manager.send({ kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs: 1_000 });
+  });
+  const running = sessionsWith({
+    clock,
+    transport: { connect: async () => Object.assign(agent, { arrivedBytes: () => seen.bytes }) },
+    onLost: () => Object.assign(seen, { isLost: true }),
+  }).run(stopping.signal);
+  const turn = () => new Promise((resolve) => setImmediate(resolve));
+  await turn();
+  for (let second = 0; second < 10; second++) {
+    seen.bytes += 16_384;
+    clock.advance(1_000);
+    await turn();
+  }
+  expect(seen).toMatchObject({ beats: 11, isLost: false });
+  clock.advance(2_000);
+  await turn();
+  expect(seen.isLost).toBe(true);
+  stopping.abort();
+  await running;
+});

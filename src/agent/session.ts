@@ -343,10 +343,17 @@ export class Session {
     }
   }
 
-  /** In two halves: a pause of this process uses up one of them, and what came meanwhile is heard in the other. */
-  #awaitAnswer(what: string, timeoutMs: number): void {
-    const end = () => this.#end(new Unavailable('deadline-passed', { what, timeoutMs }).message);
-    this.#alarms.arm('answer', timeoutMs / 2, () => this.#alarms.arm('answer', timeoutMs / 2, end));
+  /**
+   * In two halves: a pause of this process uses up one of them, and what came meanwhile is heard in the other. While bytes come the manager
+   * is there, and its answer stands behind a large message: it is to hear of this node all the same.
+   */
+  #awaitAnswer(what: string, timeoutMs: number, halves = 2): void {
+    const before = this.#connection.arrivedBytes?.();
+    this.#alarms.arm('answer', timeoutMs / 2, () => {
+      if (this.#id !== undefined && this.#connection.arrivedBytes?.() !== before) this.#beat();
+      else if (halves > 1) this.#awaitAnswer(what, timeoutMs, halves - 1);
+      else this.#end(new Unavailable('deadline-passed', { what, timeoutMs }).message);
+    });
   }
 
   #end(reason: string, removed = false): void {

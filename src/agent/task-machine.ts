@@ -4,7 +4,7 @@ import { errorText } from './error-text.ts';
 import type { TaskEffect, TaskEvent, TaskMachine, TaskPolicy } from './task-events.ts';
 import type { ContainerFacts } from './task-facts.ts';
 import { laterFacts } from './task-facts.ts';
-import { awaitsVerdict, awaitsWithdrawal, isServing, isWanted, observe } from './task-observe.ts';
+import { awaitsVerdict, awaitsWithdrawal, isServing, isWanted, MACHINE_RESTARTED, observe } from './task-observe.ts';
 import { chooseStep } from './task-steps.ts';
 
 /** First pause after a failed step, ms; doubles with each failure up to the longest. Swarm: always 1 s. */
@@ -133,7 +133,8 @@ function takeListed(
   const fresh = { isListed: true, isUnsure, retryAt: undefined, note };
   const listed = { ...machine, ...fresh, container: known };
   const hadRun = machine.status.State === 'starting' || machine.status.State === 'running';
-  const died = isAfterReboot && !machine.isListed && hadRun && isWanted(machine) && known?.phase !== 'running';
+  const wasRebooted = isAfterReboot || machine.status.Message === MACHINE_RESTARTED;
+  const died = wasRebooted && !machine.isListed && hadRun && isWanted(machine) && known?.phase !== 'running';
   if (!died) return listed;
   // A job's task counts its completions at the managers: it is theirs to repeat.
   const mayRestart = machine.policy.restartsAlone && machine.desired !== 'complete';

@@ -12,8 +12,8 @@ import type { TaskMachine } from './task-events.ts';
 import { type ContainerFacts, containerStatus } from './task-facts.ts';
 import { UNHEALTHY, unjudged, WAITS_FOR_HEALTH } from './task-health.ts';
 
-/** Shown instead of Swarm's message where a reboot is the reason. */
-const MACHINE_RESTARTED = 'the machine restarted';
+/** Shown instead of Swarm's message where a reboot is the reason. By it the next process of this boot knows why a task's container has ended. */
+export const MACHINE_RESTARTED = 'the machine restarted';
 
 /** Whether the task should live: assigned, and desired no later than complete. */
 export function isWanted({ isRemoved, desired }: TaskMachine): boolean {
@@ -118,13 +118,15 @@ function observeRunning(machine: TaskMachine, container: ContainerFacts, now: In
       stopCause: UNHEALTHY,
       status: { ...machine.status, Timestamp: timestamp(now), IsFailing: true },
     };
-  if (machine.alone?.phase !== 'starting') return undefined;
+  if (machine.alone?.phase !== 'starting' && machine.status.Message !== MACHINE_RESTARTED) return undefined;
   const again = to(machine, 'running', { message: 'started again after the machine restarted', at: now });
   return { ...again, alone: undefined, diedWithMachine: false };
 }
 
 function observeEnd(machine: TaskMachine, now: Instant): TaskMachine | undefined {
   const { container, status } = machine;
+  if (machine.alone !== undefined && status.Message !== MACHINE_RESTARTED)
+    return { ...machine, status: { ...status, Message: MACHINE_RESTARTED } };
   if (machine.alone !== undefined || container?.phase === 'created') return undefined;
   const message = machine.diedWithMachine ? MACHINE_RESTARTED : status.Message;
   if (container === undefined) {

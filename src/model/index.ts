@@ -141,7 +141,7 @@ export { isImageName } from './service/image-name.ts';
 export { isJob, withNextRun } from './service/job-status.ts';
 export { type Balance, balances, type LabelRule, type LabelType, serviceLabels } from './service/labels.ts';
 export { type MeshMode, meshModes, parseMeshModes } from './service/mesh.ts';
-export { type PayloadFile, payloadFiles } from './service/payload-files.ts';
+export { cleanPath, type PayloadFile, payloadFiles } from './service/payload-files.ts';
 export {
   balanceOf,
   type DrainRules,

@@ -8,6 +8,8 @@ export interface Connection<Send, Receive> {
   send(message: Send): void;
   /** While some of what was sent has not left yet: resolves when it has, or never will. Absent where nothing ever waits. */
   backlog?(): Promise<void> | undefined;
+  /** Counts what has come, also of a message that is not whole yet. Absent where messages come at once. */
+  arrivedBytes?(): number;
   /** Set once, before the first turn ends; messages that came earlier are delivered then. */
   onMessage(listener: (message: Receive) => void): void;
   onClose(listener: (reason: string) => void): void;

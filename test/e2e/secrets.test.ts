@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { run } from './harness/command.ts';
 import { type Bed, engineKinds, makeBed } from './harness/engines.ts';
-import { startService } from './harness/services.ts';
+import { startService, untilRunning } from './harness/services.ts';
 
 const WORD = 'a-word-that-no-disk-may-see';
 
@@ -55,7 +55,8 @@ describe.each(engineKinds)('secrets and configs on the %s engine', (engine) => {
     await bed.daemon.kill();
     expect(await holders()).toBe('tmpfs');
     await bed.daemon.launch();
-    expect(await inside('cat /run/secrets/key')).toBe(WORD);
+    await untilRunning(bed.daemon, 'web');
+    expect([await inside('cat /run/secrets/key'), await holders()]).toEqual([WORD, 'tmpfs']);
   });
 
   test('one that is replaced is gone from the node, and its ended container can still be looked into', async () => {

@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { existsSync, lstatSync } from 'node:fs';
 import { chmod, chown, mkdir, readdir, rm, rmdir, stat, statfs, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
@@ -18,8 +18,8 @@ const MOUNT_TIMEOUT_MS = 20_000;
 const run = (program: string, ...args: string[]) => promisify(execFile)(program, args, { timeout: MOUNT_TIMEOUT_MS });
 
 /**
- * The secrets and configs of tasks in a directory that only the daemon's user may enter, and never on a disk: where it is not in memory
- * anyway, as below `/run`, a tmpfs is mounted there. Both exist as long as a task has files.
+ * The secrets and configs of tasks in a directory that only the daemon's user may enter, and never on a disk. It is a tmpfs of its own, for a
+ * full `/run` would stop the machine; a daemon that may mount none does with one that is there. It exists as long as a task has files.
  */
 export class TmpfsFiles implements TaskFiles {
   readonly #directory: string;
@@ -34,7 +34,7 @@ export class TmpfsFiles implements TaskFiles {
 
   /** With what earlier processes wrote there. */
   static async open(directory: string): Promise<TmpfsFiles> {
-    return new TmpfsFiles(directory, existsSync(directory) ? await readdir(directory) : []);
+    return new TmpfsFiles(directory, isOurs(directory) ? await readdir(directory) : []);
   }
 
   pathOf(taskId: TaskId, place: number | string): string {
@@ -44,11 +44,12 @@ export class TmpfsFiles implements TaskFiles {
   write(taskId: TaskId, files: readonly TaskFile[]): Promise<void> {
     return this.#inTurn(async () => {
       const folder = join(this.#directory, taskId);
+      await this.#claimDirectory();
       this.#tasks.add(taskId);
       try {
-        await this.#makeDirectory();
+        await this.#putInMemory();
         await rm(folder, { recursive: true, force: true });
-        await mkdir(folder);
+        await mkdir(folder, { mode: 0o700 });
         for (const [place, file] of files.entries()) await writeOwned(this.pathOf(taskId, place), file);
         await writeFile(this.pathOf(taskId, WHOLE), '');
       } catch (cause) {
@@ -61,7 +62,7 @@ export class TmpfsFiles implements TaskFiles {
   }
 
   isWhole(taskId: TaskId): Promise<boolean> {
-    return this.#inTurn(async () => existsSync(this.pathOf(taskId, WHOLE)));
+    return this.#inTurn(async () => this.#tasks.has(taskId) && existsSync(this.pathOf(taskId, WHOLE)));
   }
 
   empty(taskId: TaskId): Promise<void> {
@@ -86,13 +87,24 @@ export class TmpfsFiles implements TaskFiles {
     return this.#inTurn(() => this.#remove([...this.#tasks].filter((taskId) => !isKept(taskId))));
   }
 
-  async #makeDirectory(): Promise<void> {
+  async #claimDirectory(): Promise<void> {
+    try {
+      await mkdir(this.#directory, { recursive: true, mode: 0o700 });
+    } catch (cause) {
+      throw new Refusal('payloads-not-written', { reason: messageOf(cause), cause });
+    }
+    if (!isOurs(this.#directory))
+      throw new Refusal('payloads-not-written', { reason: `${this.#directory} is open to others: remove it` });
+  }
+
+  async #putInMemory(): Promise<void> {
     const directory = this.#directory;
-    await mkdir(directory, { recursive: true, mode: 0o700 });
-    if (inMemory.has((await statfs(directory)).type)) return;
+    // A mount would hide the files of the others.
+    if ((this.#tasks.size > 1 || (await isMountPoint(directory))) && (await isInMemory(directory))) return;
     try {
       await run('mount', '-t', 'tmpfs', '-o', 'mode=0700,nosuid,nodev', 'tmpfs', directory);
     } catch (cause) {
+      if (await isInMemory(directory)) return;
       throw new Refusal('payloads-no-memory', {
         directory: dirname(directory),
         reason: messageOf(cause).trim(),
@@ -107,9 +119,8 @@ export class TmpfsFiles implements TaskFiles {
       await rm(join(directory, taskId), { recursive: true, force: true });
       this.#tasks.delete(taskId);
     }
-    if (this.#tasks.size > 0 || !existsSync(directory)) return;
-    const isMounted = (await stat(directory)).dev !== (await stat(dirname(directory))).dev;
-    if (isMounted) await run('umount', '--lazy', directory);
+    if (this.#tasks.size > 0 || !isOurs(directory)) return;
+    if (await isMountPoint(directory)) await run('umount', '--lazy', directory);
     await rmdir(directory);
   }
 
@@ -118,6 +129,20 @@ export class TmpfsFiles implements TaskFiles {
     this.#last = done;
     return done;
   }
+}
+
+/** Where others may write beside it, as in `/dev/shm`, one of them could have made it first. */
+function isOurs(directory: string): boolean {
+  const found = lstatSync(directory, { throwIfNoEntry: false });
+  return found?.isDirectory() === true && found.uid === process.getuid?.() && (found.mode & 0o077) === 0;
+}
+
+async function isMountPoint(directory: string): Promise<boolean> {
+  return (await stat(directory)).dev !== (await stat(dirname(directory))).dev;
+}
+
+async function isInMemory(directory: string): Promise<boolean> {
+  return inMemory.has((await statfs(directory)).type);
 }
 
 async function writeOwned(path: string, { bytes, uid, gid, mode }: TaskFile): Promise<void> {

@@ -94,9 +94,9 @@ export class Session {
     return !this.#queue.isEmpty || this.#dirtyTasks.size > 0 || this.#dirtyFacts.size > 0 || this.#needsTemplates;
   }
 
-  /** Where the next part of a large set has to wait: resolves when the one before it has left. */
+  /** Where what was sent last has not left yet: resolves when it has. */
   backlog(): Promise<void> | undefined {
-    return this.#queue.isEmpty ? undefined : this.#connection.backlog?.();
+    return this.#connection.backlog?.();
   }
 
   noteTask(taskId: TaskId): void {

@@ -17,10 +17,14 @@ test('a mode gives permissions and nothing else', () => {
 test.each([
   [{ Secrets: [secret('a', { UID: 'www' })] }, 'the uid of secret key is "www": give a number'],
   [{ Secrets: [secret('a', { GID: '4294967295' })] }, 'the gid of secret key'],
+  [
+    { Secrets: [secret('a')], Configs: [config('run'), config('run.d')] },
+    'config site at /run is in the way of secret key',
+  ],
   [{ Configs: [config('..')] }, 'the target ".." of config site names no file'],
   [
     { Secrets: [secret('a')], Configs: [config('/run/secrets/a')] },
-    'secret key and config site are both at /run/secrets/a',
+    'secret key at /run/secrets/a is in the way of config site at /run/secrets/a',
   ],
 ])('what no task could have is refused (%#)', (container, reason) => {
   expect(() => checkPayloadFiles(container)).toThrow(reason);

@@ -39,16 +39,16 @@ export function payloadFiles({ Secrets = [], Configs = [] }: ContainerSpec): rea
   ];
 }
 
-/** Refuses what `payloadFiles` does, and two files of which one would take the place of the other. */
+/** Refuses what `payloadFiles` does, and two files of which one is in the way of the other. */
 export function checkPayloadFiles(container: ContainerSpec): void {
-  const takenBy = new Map<string, string>();
-  for (const { kind, name, path } of payloadFiles(container)) {
-    const first = takenBy.get(path);
-    if (first !== undefined)
-      throw new Refusal('never-works', {
-        what: `${first} and ${kind} ${name} are both at ${path}: give one another target`,
-      });
-    takenBy.set(path, `${kind} ${name}`);
+  // So sorted, a path stands right before those below it.
+  const files = payloadFiles(container)
+    .map(({ kind, name, path }) => ({ who: `${kind} ${name} at ${path}`, key: `${path}/` }))
+    .sort((a, b) => Number(a.key > b.key) - Number(a.key < b.key));
+  for (const [at, { who, key }] of files.entries()) {
+    const next = files[at + 1];
+    if (next?.key.startsWith(key))
+      throw new Refusal('never-works', { what: `${who} is in the way of ${next.who}: give one another target` });
   }
 }
 
@@ -69,7 +69,8 @@ function ownerId(text: string, what: string): number {
   });
 }
 
-function cleanPath(path: string): string {
+/** An absolute path without `.`, `..` and needless slashes. */
+export function cleanPath(path: string): string {
   const parts: string[] = [];
   for (const part of path.split('/')) {
     if (part === '..') parts.pop();

@@ -12,8 +12,8 @@ export type Piece =
   | { readonly kind: 'text'; readonly text: string }
   | { readonly kind: 'action'; readonly tokens: readonly Token[]; readonly line: number };
 
-/** Longer values are no host names, paths or variables. */
-const MAX_TEMPLATE_CHARACTERS = 256 * 1024;
+/** The largest config fits. */
+const MAX_TEMPLATE_CHARACTERS = 1024 * 1024;
 
 /** An error as Go's template package words it, of the template that Swarm calls `expansion`. */
 export function templateError(line: number, why: string): Refusal {
@@ -30,6 +30,7 @@ export function cutTemplate(text: string): readonly Piece[] {
   const pieces: Piece[] = [];
   let at = 0;
   let trimsNext = false;
+  let [line, countedTo] = [1, 0];
   for (;;) {
     const open = text.indexOf('{{', at);
     const end = open === -1 ? text.length : open;
@@ -38,7 +39,9 @@ export function cutTemplate(text: string): readonly Piece[] {
     if (plain !== '') pieces.push({ kind: 'text', text: plain });
     if (open === -1) return pieces;
     const action = readAction(text, open + (trimsBefore ? 3 : 2));
-    if (action.tokens !== undefined) pieces.push({ kind: 'action', tokens: action.tokens, line: lineOf(text, open) });
+    line += text.slice(countedTo, open).split('\n').length - 1;
+    countedTo = open;
+    if (action.tokens !== undefined) pieces.push({ kind: 'action', tokens: action.tokens, line });
     at = action.end;
     trimsNext = action.trimsAfter;
   }

@@ -63,6 +63,10 @@ export class StreamConnection<Send extends Kind, Receive extends Kind> implement
     return this.#options.stream.backlog();
   }
 
+  arrivedBytes(): number {
+    return this.#options.stream.arrivedBytes;
+  }
+
   onMessage(listener: (message: Receive) => void): void {
     assert(this.#messageListener === undefined, 'a connection has one message listener');
     this.#messageListener = listener;

@@ -128,3 +128,13 @@ test('output is taken only beside a session of the same node', async () => {
   const stream = await peers.open(m, agentOutput, { link: 'another' });
   await expect(stream.receive()).rejects.toThrow('the session has ended');
 });
+
+test('a connection tells what waits to leave, and how much has come', async () => {
+  const connection = await joiner(cluster.ports.get(m) ?? 0).connect(signal);
+  const answered = ask(connection, join);
+  expect(connection.backlog?.()).toBeDefined();
+  await answered;
+  expect(connection.backlog?.()).toBeUndefined();
+  expect(connection.arrivedBytes?.()).toBeGreaterThan(0);
+  connection.close('the test is over');
+});

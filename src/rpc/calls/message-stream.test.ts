@@ -154,3 +154,17 @@ test('a manager opens a bulk stream to a worker: that is asked to dial', async (
   const stream = await server.open(w, bulkTalk, bytesOf('x'));
   expect((await all(stream)).map(textOf)).toEqual(['bulk']);
 });
+
+test.each(['read', 'given up'])('a backlog lasts until the stream is %s', async (how) => {
+  const { near, far } = await pair();
+  expect(near.backlog()).toBeUndefined();
+  for (const size of [1, 3_000_000]) near.trySend(new Uint8Array(size));
+  await arrived();
+  const backlog = near.backlog();
+  expect(backlog).toBeDefined();
+  expect(far.arrivedBytes).toBeGreaterThan(1);
+  if (how === 'read') await far.receive();
+  else far.reset(new Refusal('container-unknown', { name: 'web' }));
+  await backlog;
+  expect(near.backlog()).toBeUndefined();
+});

@@ -26,6 +26,8 @@ export interface Stream<Send, Receive> {
   trySend(message: Send): boolean;
   /** While messages wait to be sent: resolves when none does, also because the stream is over. */
   backlog(): Promise<void> | undefined;
+  /** Of all that has come, also of a message that is not whole yet. */
+  readonly arrivedBytes: number;
   /** Nothing more from this side. What was sent still arrives. */
   end(): void;
   /** The next message, or nothing after the other side's end. Rejects when the stream was given up. One call at a time. */
@@ -68,6 +70,7 @@ const done = Promise.resolve();
 export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Party, Source {
   readonly deadline = Number.POSITIVE_INFINITY;
   readonly closed: Promise<Refusal | undefined>;
+  arrivedBytes = 0;
   readonly #options: StreamOptions<Send, Receive>;
   readonly #settleClosed: (why: Refusal | undefined) => void;
   #why: Refusal | undefined;
@@ -212,6 +215,7 @@ export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Part
     if (isLast && !isWhole && (body.length > 0 || this.#pieceBytes > 0)) throw odd('an end within a message');
     this.#pieceBytes += body.length;
     this.#pieceCost += cost;
+    this.arrivedBytes += body.length;
     if (this.#pieceBytes > this.#options.limits.messageBytes) {
       const { name, limits } = this.#options;
       const facts = { kind: name, sizeBytes: this.#pieceBytes, limitBytes: limits.messageBytes };
