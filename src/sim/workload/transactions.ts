@@ -121,8 +121,8 @@ function create(view: View, Spec: ServiceSpec, random: Random): Transaction {
       ...stillFits(Spec),
     ],
     changes: [
-      ...missingSecrets(view, Spec),
       { kind: 'put', table: 'service', object: withNextRun(object, undefined, at), newVersion: true },
+      ...missingSecrets(view, Spec),
     ],
   };
 }
@@ -175,6 +175,6 @@ function writing(view: View, service: Service, changed: Service): Transaction {
       { kind: 'revision', table: 'service', id: service.ID, revision: service.Internal.Revision },
       ...stillFits(object.Spec, service),
     ],
-    changes: [...missingSecrets(view, object.Spec), { kind: 'put', table: 'service', object, newVersion: true }],
+    changes: [{ kind: 'put', table: 'service', object, newVersion: true }, ...missingSecrets(view, object.Spec)],
   };
 }
