@@ -1,4 +1,4 @@
-import { readdir, readFile, stat } from 'node:fs/promises';
+import { lstat, readdir, readFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -149,11 +149,17 @@ test('after all of it the daemon has met no broken assumption', async () => {
   expect((await bed.daemon.get('/services')).status).toBe(200);
 });
 
-async function sizeOf(directory: string): Promise<number> {
-  let sizeBytes = 0;
-  for (const entry of await readdir(directory, { recursive: true, withFileTypes: true })) {
-    if (!entry.isFile() || entry.parentPath.includes('/merged') || entry.parentPath.includes('/rootfs')) continue;
-    sizeBytes += (await stat(join(entry.parentPath, entry.name)).catch(() => undefined))?.size ?? 0;
+/** Of all files but those within containers. What goes meanwhile, as the folder of an exec that has ended, counts nothing. */
+async function sizeOf(path: string): Promise<number> {
+  try {
+    const found = await lstat(path);
+    if (!found.isDirectory()) return found.size;
+    let sizeBytes = 0;
+    for (const name of await readdir(path))
+      if (name !== 'merged' && name !== 'rootfs') sizeBytes += await sizeOf(join(path, name));
+    return sizeBytes;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return 0;
+    throw error;
   }
-  return sizeBytes;
 }
