@@ -217,8 +217,9 @@ export class StepRunner {
   #named(task: AssignedTask, create: ContainerCreate, place: TaskPlace | undefined): ContainerCreate {
     const { nameServer, endpoints } = this.#options.network;
     const { HostConfig = {} } = create;
-    // Of networks in which the cluster gave no address it knows no names, and there is no way to it.
-    const addresses = (task.NetworksAttachments ?? []).flatMap(({ Addresses }) => Addresses);
+    // Of networks in which neither cluster nor node gave an address it knows no names, and there is no way to it.
+    const ofNode = place?.linked === undefined ? (place?.networks ?? []).flatMap(({ addresses }) => addresses) : [];
+    const addresses = [...(task.NetworksAttachments ?? []).flatMap(({ Addresses }) => Addresses), ...ofNode];
     // Who is in no network reaches name servers of his own by himself.
     const isAlone = place?.linked !== undefined && HostConfig.Dns === undefined;
     if (nameServer === undefined || !(addresses.length > 0 || isAlone)) return create;

@@ -91,6 +91,7 @@ export {
   isPredefinedNetwork,
   LAST_VXLAN_ID,
   LOCAL_BRIDGE_ID,
+  MTU_OPTION,
   predefinedNetworks,
   restsUntil,
   usesIngress,

@@ -15,7 +15,9 @@ export { type KernelOptions, NetworkKernel, type RunOnText } from './kernel/kern
 export { listed } from './kernel/listing.ts';
 export { MachineHold } from './kernel/machine-hold.ts';
 export { type Follow, KernelWatch } from './kernel/watch.ts';
+export { machineNameServers } from './names/machine-servers.ts';
 export { NetworkNamespaces, type RunProgram } from './namespace/namespace.ts';
+export { NodeBridges } from './node-bridges.ts';
 export { NodeNetworks } from './node-networks.ts';
 export type { NodeNetworksOptions } from './node-networks-options.ts';
 export { aloneTasks } from './plan/alone.ts';

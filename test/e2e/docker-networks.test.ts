@@ -154,10 +154,13 @@ describe.runIf(hasDockerd)('networks of the swarm on a Docker Engine, beside a n
     ).toContain(':80');
     const sleeping = ['busybox', 'sleep', '1000'];
     await node.dockerOk(['run', '-d', '--name', 'chosen', '--network', 'open', '--ip', '10.88.0.77', ...sleeping]);
-    await node.dockerOk(['run', '-d', '--name', 'joined', ...sleeping]);
+    await node.dockerOk(['run', '-d', '--name', 'joined', '--dns', '192.0.2.53', ...sleeping]);
     await node.dockerOk(['network', 'connect', '--alias', 'friend', '--ip6', 'fd88::99', 'open', 'joined']);
     await node.dockerOk(['exec', 'joined', 'ping', '-c1', '-W5', '10.88.0.77']);
     expect(await attached()).toBe(2);
+    await until('who was connected later finds services by name', async () =>
+      (await node.docker(['exec', 'joined', 'timeout', '3', 'nc', 'inner', '80'])).stdout.includes(':80'),
+    );
     // Its address rests for everybody else.
     await node.dockerOk(['restart', '-t', '0', 'chosen']);
     await node.dockerOk(['exec', 'joined', 'ping', '-c1', '-W5', '10.88.0.77']);

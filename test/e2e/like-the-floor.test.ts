@@ -83,6 +83,7 @@ test('where the floor has no filter at all, packets meet these and no more', asy
       ],
       "sandbox": [
         "bridge prerouting: 2",
+        "inet prerouting: 2",
       ],
       "task": [],
     }

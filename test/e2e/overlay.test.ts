@@ -96,6 +96,16 @@ describe('the address of a service', () => {
     expect(await nodes.pings(1, '10.77.1.200')).toBe(true);
   });
 
+  test('is balanced by the node for a task that has thrown its rules away', async () => {
+    await nodes.inTask(1, 'nft', 'flush ruleset');
+    const answers: string[] = [];
+    for (const _ of HOSTS) answers.push(await ask(1, 'tcp/10.77.1.200/80'));
+    expect(answers.sort()).toEqual(HOSTS.map((host) => `task${host} 10.77.1.1`));
+    for (const _ of HOSTS) expect(await ask(1, 'tcp/fd77:2::200/80')).toMatch(/^task\d \[fd77:0002:.*:0001\]$/);
+    expect(await ask(1, 'udp/10.77.2.200/53')).toMatch(/^task\d 10\.77\.2\.1$/);
+    await nodes.mend(1);
+  });
+
   test('ends a connection at once whose task has died', async () => {
     await nodes.make(1, knownOf(1, nodes, [3]));
     const script = 'exec 3<> /dev/tcp/10.77.1.200/80; echo connected; read go; echo x >&3; head -n 1 <&3';
@@ -131,7 +141,12 @@ describe('the address of a service', () => {
 
   test('leads to none that is taken out, and is refused at once when there is none', async () => {
     await nodes.make(1, knownOf(1, nodes, [2]));
-    await expectAsPlanned(nodes, 1, knownOf(1, nodes, [2]));
+    // A balancer that was changed in place is known again only after it was written whole: nft lists it in other words.
+    const isBalancer = (text: string) => text === 'unknown rules inet' || text.includes('chain within_alone');
+    for (const { held, planned } of await nodes.compare(1, knownOf(1, nodes, [2])))
+      expect(held.filter((text) => !isBalancer(text))).toEqual(planned.filter((text) => !isBalancer(text)));
+    const { stdout } = await nodes.in(sandboxOf(nodes.owner(1), DEMO), ['nft', 'list table inet ruche_networks']);
+    expect(stdout).toContain('mod 1 map { 0 : 10.77.1.12 }');
     for (let time = 0; time < 4; time++) expect(await ask(1, 'tcp/10.77.1.200/80')).toMatch(/^task2 /);
     await nodes.make(1, knownOf(1, nodes, []));
     expect(await ask(1, 'tcp/10.77.1.200/80')).toBe('refused');

@@ -201,6 +201,25 @@ test('a task in a macvlan network is on the wire of its node, at an address that
   await remove('lan');
 });
 
+test.each([
+  ['a bridge of the swarm', ['-d', 'bridge', '--scope', 'swarm'], /^one .*172\.18\.0\.\d/],
+  ['a network with IPv6 alone', ['-d', 'overlay', '--ipv6', '--subnet', 'fd66::/64'], /^one \[fd66::\w+\]/],
+])('tasks in %s find each other by name and reach the outside, also under the next daemon', async (_what, flags, answer) => {
+  await daemon.dockerOk(['network', 'create', ...flags, 'near']);
+  await create('one', '--network', 'near', '-p', 'mode=host,published=8076,target=80');
+  await untilAsked('outside', `${HOST}/8076`, `one ${OUTSIDER}`);
+  await daemon.kill();
+  await daemon.launch();
+  await create('other', '--network', 'near');
+  await untilRunning(daemon, 'other');
+  const other = await daemon.dockerOk(['ps', '-q', '-f', 'name=other']);
+  const script = `ping -c1 -W5 ${OUTSIDER} > /dev/null && wget -qO- http://one/cgi-bin/who`;
+  await expect.poll(() => daemon.dockerOk(['exec', other, 'sh', '-c', script])).toMatch(answer);
+  await remove('one', 'other');
+  await daemon.dockerOk(['network', 'rm', 'near']);
+  await until('its way is gone', async () => !(await onMachine(['ip', 'route'])).includes('172.18.'));
+});
+
 test('a program keeps a port that is published on all nodes until it ends, and people see it with service and node', async () => {
   const program = listenOnMachine(8073);
   await untilAsked('machine', '127.0.0.1/8073', 'the machine');
@@ -266,6 +285,13 @@ test('it answers over IPv6 as well, and no program gets it, also while the daemo
   await daemon.kill();
   expect(await ask('outside', 'fd00::1/8074')).toMatch(/^web 10\./);
   expect(await ask('machine', '::1/8074')).toMatch(/^web 10\./);
+  await onMachine([
+    'nft',
+    'add rule inet ruche-user ruche-user meta l4proto tcp ct original proto-dst 8074 reject with tcp reset',
+  ]);
+  expect(await ask('outside', 'fd00::1/8074')).toBe('');
+  expect(await ask('outside', 'fd00::1/8073')).toMatch(/^web 10\./);
+  await onMachine(['nft', 'flush chain inet ruche-user ruche-user']);
   const late = listenOnMachine(8074);
   const [code] = await once(late, 'exit');
   expect(code).toBe(1);

@@ -3,9 +3,9 @@ import { pause } from '../../agent/index.ts';
 import { type Clock, messageOf, Refusal } from '../../base/index.ts';
 import { type EngineConnection, jsonLines } from '../../engine/docker/index.ts';
 import type { Engine } from '../../engine/index.ts';
-import { askedByNode } from '../../model/index.ts';
-import { type ContainerPlace, listed, NAME_SERVER, type RunOnText } from '../../network/index.ts';
+import { type ContainerPlace, listed, type RunOnText } from '../../network/index.ts';
 import type { Log } from '../log.ts';
+import { type ContainerNameServers, containerNameServers } from './container-name-servers.ts';
 import type { NamedContainer } from './hand-run.ts';
 
 const TIMEOUT_MS = 30_000;
@@ -18,6 +18,7 @@ const NAMESPACES = '/run/netns';
 interface EngineAddresses {
   readonly NetworkID: string;
   readonly IPAddress?: string;
+  readonly IPPrefixLen?: number;
   readonly GlobalIPv6Address?: string;
   readonly Aliases?: readonly string[] | null;
 }
@@ -183,11 +184,9 @@ export class ContainerPlaces {
       const ours = await this.#options.networks();
       const own = Object.values(networks).filter(({ NetworkID }) => ours.has(NetworkID));
       const names = namesOf(container, own);
-      const { Dns = [] } = container.HostConfig ?? {};
-      // One that does not ask here asks its name servers by itself.
-      const isAsking = Dns.includes(NAME_SERVER);
-      const nameServers = isAsking ? askedByNode(Dns.filter((address) => address !== NAME_SERVER)) : undefined;
-      if (own.length > 0 && (await this.#find({ id, names, nameServers }, container.State.Pid))) return true;
+      const subnets = own.map(({ IPAddress, IPPrefixLen }) => `${IPAddress}/${IPPrefixLen}`);
+      const servers = await containerNameServers(container.HostConfig?.Dns ?? [], subnets);
+      if (own.length > 0 && (await this.#find({ id, names, ...servers }, container.State.Pid))) return true;
     }
     if (!this.#containers.delete(id)) return false;
     await this.#forgetName(this.#nameOf(id));
@@ -195,12 +194,16 @@ export class ContainerPlaces {
   }
 
   /** False when the container has ended meanwhile. */
-  async #find(container: NamedContainer, pid: number): Promise<boolean> {
+  async #find(
+    { otherNameServers, ...container }: NamedContainer & ContainerNameServers,
+    pid: number,
+  ): Promise<boolean> {
     const { id, names } = container;
     const name = this.#nameOf(id);
     try {
       await this.#nameNamespace(name, pid);
-      this.#containers.set(id, { ...container, places: await this.#addressesIn(name, names) });
+      const where = { namespace: name, ...(otherNameServers && { otherNameServers }) };
+      this.#containers.set(id, { ...container, places: await this.#addressesIn(where, names) });
       return true;
     } catch (error) {
       await this.#forgetName(name);
@@ -229,10 +232,10 @@ export class ContainerPlaces {
 
   /** Of those that the engine gave: a container may give itself any other. */
   async #addressesIn(
-    namespace: string,
+    where: Omit<ContainerPlace, 'interface'>,
     given: Pick<NamedContainer['names'], 'has'>,
   ): Promise<ReadonlyMap<string, ContainerPlace>> {
-    const text = await this.#options.run(['ip', '-j', '-n', namespace, 'address'], '');
+    const text = await this.#options.run(['ip', '-j', '-n', where.namespace, 'address'], '');
     const links = listed<{
       readonly ifname: string;
       readonly addr_info: ReadonlyArray<{ readonly local: string }>;
@@ -243,7 +246,7 @@ export class ContainerPlaces {
         if (number === undefined) return [];
         return addr_info
           .filter(({ local }) => given.has(local))
-          .map(({ local }) => [local, { namespace, interface: Number(number) }] as const);
+          .map(({ local }) => [local, { ...where, interface: Number(number) }] as const);
       }),
     );
   }

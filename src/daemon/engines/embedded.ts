@@ -5,12 +5,13 @@ import type { ApiEvent } from '../../api/index.ts';
 import { type ImageEvent, type Images, openImages, proxyFromEnvironment } from '../../engine/embedded/images/index.ts';
 import { createEmbeddedEngine, type EmbeddedEngine } from '../../engine/embedded/index.ts';
 import type { ImageArchives } from '../../engine/index.ts';
+import { NodeBridges } from '../../network/index.ts';
 import type { Configuration } from '../configuration.ts';
 import { ConfigNetworks } from './config-networks.ts';
 import { embeddedInfo } from './embedded-info.ts';
 import { localImages } from './local-images.ts';
 import type { EngineContext, NodeEngine } from './node-engine.ts';
-import { openTunnelKeys, type RunShort } from './open-networks.ts';
+import { openTunnelKeys, type RunShort, reached } from './open-networks.ts';
 import { taskNamespaces } from './task-namespaces.ts';
 
 /** Opens the embedded engine over the daemon's directories: what earlier daemons left is adopted before this resolves. */
@@ -57,6 +58,10 @@ export async function openEmbedded(context: EngineContext): Promise<NodeEngine> 
   const namespaces = { run, owner, runDirectory, publishAddresses, clock, log };
   const tunnelKeys = await openTunnelKeys(namespaces);
   const configNetworks = await ConfigNetworks.open(join(stateDirectory, 'config-networks.json'));
+  const bridges = await NodeBridges.open(join(stateDirectory, 'bridges.json'), {
+    settingsOf: (name) => configNetworks.settingsOf(name),
+    reached,
+  });
   return {
     engine,
     archives: archivesOf(images),
@@ -73,7 +78,7 @@ export async function openEmbedded(context: EngineContext): Promise<NodeEngine> 
       },
     },
     components: engine.components,
-    network: taskNamespaces({ ...namespaces, engine, tunnelKeys, configNetworks }),
+    network: taskNamespaces({ ...namespaces, engine, tunnelKeys, configNetworks, bridges }),
     close: async () => {
       await engine.close();
       await images.close();

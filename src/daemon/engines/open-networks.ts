@@ -81,9 +81,13 @@ export function openNetworks({
   const hold = new MachineHold({ run: runOnText, owner, notePath: join(runDirectory, `${owner}-forwards`) });
   const firewall = new Firewall({ run: runOnText, clock, log });
   const shells = { namespaces, kernel, hold, watch, firewall, keeper };
-  const reached = () => machineRanges().map(({ Prefix }) => Prefix);
   const networks = new NodeNetworks({ owner, publishAddresses, ...shells, reached, left, tunnelKeys, clock, log });
   return { networks, kernel, nameServer: NAME_SERVER, run: runOnText, list };
+}
+
+/** What this machine reaches by itself, in CIDR form. */
+export function reached(): readonly string[] {
+  return machineRanges().map(({ Prefix }) => Prefix);
 }
 
 /** Those of this machine; none where it can't encrypt. */

@@ -1,7 +1,7 @@
 import { portsOf, type TaskNetwork } from '../../agent/index.ts';
 import type { Engine } from '../../engine/index.ts';
 import { isId, type NetworkFact, type TaskId } from '../../model/index.ts';
-import { aloneTasks, DeviceLinks } from '../../network/index.ts';
+import { aloneTasks, DeviceLinks, type NodeBridges } from '../../network/index.ts';
 import type { ConfigNetworks } from './config-networks.ts';
 import { addressesOfTasks, portsOfTasks } from './given-to-tasks.ts';
 import { type OpenNetworksOptions, openNetworks } from './open-networks.ts';
@@ -10,10 +10,11 @@ import { toldNetwork } from './told-network.ts';
 export interface TaskNamespacesOptions extends Omit<OpenNetworksOptions, 'left'> {
   readonly engine: Pick<Engine, 'listContainers'>;
   readonly configNetworks: Pick<ConfigNetworks, 'settingsOf'>;
+  readonly bridges: Pick<NodeBridges, 'complete' | 'confirm'>;
 }
 
 /** A network namespace of its own for each task, joined to the task's networks. */
-export function taskNamespaces({ engine, configNetworks, ...options }: TaskNamespacesOptions): TaskNetwork {
+export function taskNamespaces({ engine, configNetworks, bridges, ...options }: TaskNamespacesOptions): TaskNetwork {
   const prefix = `${options.owner}-`;
   const listTasks = async () => {
     const ours = (await list()).filter((name) => name.startsWith(prefix)).map((name) => name.slice(prefix.length));
@@ -38,7 +39,10 @@ export function taskNamespaces({ engine, configNetworks, ...options }: TaskNames
   const deviceLinks = new DeviceLinks({ run, kernel, namespaces });
   return {
     prepare: async (taskId, ids, ...more) => {
+      await bridges.confirm(taskId);
       const place = await networks.prepare(taskId, ids, ...more);
+      // The node may have been told of its networks only meanwhile.
+      await bridges.confirm(taskId);
       const facts = ids.map((id) => toldNetwork(told, id));
       // Answers to who came through the cluster go back there.
       let hasWayOut = facts.some(({ Driver, Internal }) => Driver === undefined && !Internal);
@@ -54,8 +58,8 @@ export function taskNamespaces({ engine, configNetworks, ...options }: TaskNames
     },
     release: (taskId) => networks.release(taskId),
     know: (facts, nodeId) => {
-      told = facts;
-      networks.know(facts, nodeId);
+      told = bridges.complete(facts, nodeId);
+      networks.know(told, nodeId);
     },
     known: () => networks.known(),
     tunnelKeys: () => options.tunnelKeys?.told,

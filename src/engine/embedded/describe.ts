@@ -14,7 +14,7 @@ export function describeNode(host: HostFacts, version: string, labels: readonly 
       ...(labels.length > 0 && { Labels: Object.fromEntries(labels.map(splitLabel)) }),
       Plugins: [
         { Type: 'Log', Name: 'json-file' },
-        ...['ipvlan', 'macvlan', 'overlay'].map((Name) => ({ Type: 'Network', Name })),
+        ...['bridge', 'ipvlan', 'macvlan', 'overlay'].map((Name) => ({ Type: 'Network', Name })),
         { Type: 'Volume', Name: 'local' },
       ],
     },

@@ -10,6 +10,7 @@ import {
   isEncrypted,
   isPredefinedNetwork,
   isTerminal,
+  MTU_OPTION,
   meshModeOf,
   type Network,
   type NetworkFact,
@@ -28,9 +29,6 @@ import {
   taskNetworks,
 } from '../../model/index.ts';
 import { INGRESS, type View } from '../../store/index.ts';
-
-/** The option by which users choose how large packets are. */
-const MTU_OPTION = 'com.docker.network.driver.mtu';
 
 /** Of a container's id, as it is in its hostname. */
 const CONTAINER_ID_LENGTH = 12;

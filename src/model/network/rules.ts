@@ -25,6 +25,9 @@ export function restsUntil(endedAt: Instant): Instant {
 /** Networks that are a mode of the container: every node has them, no manager gives addresses in them. */
 export const predefinedNetworks = ['host', 'bridge'] as const;
 
+/** The option by which users choose how large packets are. */
+export const MTU_OPTION = 'com.docker.network.driver.mtu';
+
 /** Of `bridge` on the embedded engine, in the form that Docker gives to networks of one machine. */
 export const LOCAL_BRIDGE_ID = 'e2b63536c35279becc621041b4cc82aae5c67747c2acfe3a9c134e787d53054b' as NetworkId;
 

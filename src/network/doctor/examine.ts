@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { setTimeout } from 'node:timers/promises';
+import { DEFAULT_DATA_PATH_PORT } from '../../model/index.ts';
 import { followProgram } from '../kernel/follow.ts';
 import { tableOf } from '../plan/rules.ts';
 import { NAME_SERVER } from '../plan/uplink.ts';
@@ -38,7 +39,8 @@ export async function examineNetworks(run: Run = runHere): Promise<readonly Netw
     return [{ name: 'networks', state: 'note', detail: 'this node has none now: it runs no task that is in one' }];
   const nodes = [...new Set(networks.flatMap(({ others }) => [...others.keys()]))].slice(0, MOST_NODES);
   const [rules, forwarding] = [await rulesThere(run), await forwards()];
-  const heard = await traced(run, first.port, async () => [
+  const port = networks.find((network) => network.port > 0)?.port ?? DEFAULT_DATA_PATH_PORT;
+  const heard = await traced(run, port, async () => [
     ...(await Promise.all(nodes.map((node) => reaches(run, node, networks)))),
     await wayOut(run, first, nodes),
     ...(await names(first)),

@@ -59,9 +59,14 @@ export async function seenNetworks(run: Run): Promise<readonly SeenNetwork[]> {
   const all = (await run(['ip', 'netns', 'list'])).split('\n').map((line) => line.split(' ', 1)[0] ?? '');
   return Promise.all(
     sandboxes.map(async (sandbox) => {
-      const [device] = await list<LinkLine>('ip', '-n', sandbox, '-j', '-d', 'link', 'show', 'dev', 'vx0');
-      const behind = await list<ForwardingLine>('bridge', '-n', sandbox, '-j', 'fdb', 'show', 'dev', 'vx0');
-      const neighbours = await list<NeighbourLine>('ip', '-n', sandbox, '-j', 'neigh', 'show', 'dev', 'vx0');
+      const device = (await list<LinkLine>('ip', '-n', sandbox, '-j', '-d', 'link')).find(
+        ({ ifname }) => ifname === 'vx0',
+      );
+      // A bridge has none.
+      const ofDevice = async <T>(program: string, what: string) =>
+        device === undefined ? [] : await list<T>(program, '-n', sandbox, '-j', what, 'show', 'dev', 'vx0');
+      const behind = await ofDevice<ForwardingLine>('bridge', 'fdb');
+      const neighbours = await ofDevice<NeighbourLine>('ip', 'neigh');
       const others = behind.flatMap(({ mac, dst }) =>
         neighbours.flatMap(({ dst: address, lladdr }) =>
           dst !== undefined && lladdr === mac && !address.includes(':') ? { dst, address } : [],
@@ -71,7 +76,9 @@ export async function seenNetworks(run: Run): Promise<readonly SeenNetwork[]> {
       const { port = 0, local, local6 } = device?.linkinfo?.info_data ?? {};
       // Only what is encrypted is sent under no address of the machine.
       const tunnels =
-        local === undefined && local6 === undefined ? await waysOfTunnels(run, tunnelsOf(owner)) : undefined;
+        device !== undefined && local === undefined && local6 === undefined
+          ? await waysOfTunnels(run, tunnelsOf(owner))
+          : undefined;
       const nodeOf = (dst: string) => tunnels?.get(dst)?.node ?? dst;
       return {
         sandbox,

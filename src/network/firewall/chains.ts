@@ -1,3 +1,4 @@
+import { TO_PUBLISHED_PORT } from '../plan/machine-rules.ts';
 import { LINK_PREFIX } from '../plan/names.ts';
 import { tableOf } from '../plan/rules.ts';
 import { NAME_SERVER } from '../plan/uplink.ts';
@@ -10,13 +11,25 @@ const USER_TABLE = `inet ${USER_CHAIN}`;
 /** Tells our rules in the chains of others. */
 const MARK = 'comment "ruche"';
 
+/** Over IPv4 connections to published ports are passed on; over IPv6 the machine takes them, after our rules have marked them. */
+const askers = [
+  {
+    name: 'asked',
+    hook: 'forward priority filter - 2',
+    which: `ct state new ct status dnat oifname "${LINK_PREFIX}*"`,
+  },
+  { name: 'asked6', hook: 'input priority 101', which: `meta mark & ${TO_PUBLISHED_PORT} != 0 meta nfproto ipv6` },
+];
+
 /** The chain is asked for each connection before a published port lets it in; whatever it drops stays out. What is in it stays. */
 export const userChain = [
   `add table ${USER_TABLE}`,
   `add chain ${USER_TABLE} ${USER_CHAIN}`,
-  `add chain ${USER_TABLE} asked { type filter hook forward priority filter - 2; }`,
-  `flush chain ${USER_TABLE} asked`,
-  `add rule ${USER_TABLE} asked ct state new ct status dnat oifname "${LINK_PREFIX}*" jump ${USER_CHAIN}`,
+  ...askers.flatMap(({ name, hook, which }) => [
+    `add chain ${USER_TABLE} ${name} { type filter hook ${hook}; }`,
+    `flush chain ${USER_TABLE} ${name}`,
+    `add rule ${USER_TABLE} ${name} ${which} jump ${USER_CHAIN}`,
+  ]),
 ];
 
 /** Whether nft lists the user's chain without a rule: then nobody misses it. */
@@ -26,7 +39,9 @@ export function isUserChainEmpty(listing: string): boolean {
 }
 
 export const withoutUserChain = [`delete table ${USER_TABLE}`];
-export const unaskedUserChain = [`flush chain ${USER_TABLE} asked`, `delete chain ${USER_TABLE} asked`];
+export const unaskedUserChain = askers.flatMap(({ name }) =>
+  ['add', 'flush', 'delete'].map((verb) => `${verb} chain ${USER_TABLE} ${name}`),
+);
 
 /** As `nft -j list chains` has it. */
 interface Listed {

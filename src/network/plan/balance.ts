@@ -1,6 +1,7 @@
 import type { KnownNetwork, KnownService, Spread } from './known.ts';
-import { bare, familyOf } from './names.ts';
+import { bare, familyOf, isIpv4 } from './names.ts';
 import type { RuleSet } from './rules.ts';
+import { NAME_SERVER } from './uplink.ts';
 
 const FAMILIES = [
   { family: 4, name: 'ip', type: 'ipv4_addr' },
@@ -11,17 +12,54 @@ const FAMILIES = [
  * How a task reaches the services of its networks: a connection to the address of a service goes to one of its tasks, chosen in the client's own
  * namespace. Nobody stands in between, and the task sees who asks.
  */
-export function clientRules(networks: readonly KnownNetwork[]): RuleSet {
-  const services = networks.flatMap((network) => network.services.map((service) => ({ network, service })));
-  const chains = new Map<string, readonly string[]>([
+export function clientRules(networks: readonly KnownNetwork[], otherNameServers: readonly string[] = []): RuleSet {
+  // Its engine can't be told any more whom to ask. The node passes on to them what it does not know itself.
+  const toNames = otherNameServers.map(
+    (server) => `ip daddr ${server} meta l4proto { tcp, udp } th dport 53 dnat ip to ${NAME_SERVER}`,
+  );
+  return balancer(networks, [['to_services', ['type nat hook output priority -100;', ...toServices, ...toNames]]]);
+}
+
+/**
+ * How a network's sandbox balances what comes to the address of a service all the same: from a container that has thrown its rules away, has a
+ * network stack of its own, or passes on for others, as the end of a VPN does. The task sees the node's address then. What tasks send to each
+ * other is bridged, and meets none of this.
+ */
+export function fallbackRules(network: KnownNetwork): RuleSet {
+  const within = network.subnets.map(
+    (subnet) => `iifname "br0" ${isIpv4(subnet) ? 'ip' : 'ip6'} daddr ${subnet} accept`,
+  );
+  return balancer(
+    [network],
     [
-      'to_services',
-      [
-        'type nat hook output priority -100;',
-        ...FAMILIES.map(({ family, name }) => `meta l4proto { tcp, udp, sctp } ${name} daddr vmap @services${family}`),
-      ],
+      // What leaves the network, or comes from the machine, is not balanced, and fills no table.
+      ['within_alone', ['type filter hook prerouting priority raw;', ...within, 'notrack']],
+      ['to_services', ['type nat hook prerouting priority dstnat;', ...toServices]],
+      ['as_this_node', ['type nat hook postrouting priority srcnat;', ...network.own.map(hiddenBehind)]],
     ],
-  ]);
+  );
+}
+
+/** Whether the network has anything for `fallbackRules` to balance. */
+export function hasFallback({ published, services }: KnownNetwork): boolean {
+  return published === undefined && services.some(({ vips }) => vips.length > 0);
+}
+
+function hiddenBehind(own: string): string {
+  return `meta nfproto ipv${familyOf(own)} ct status dnat snat ${isIpv4(own) ? 'ip' : 'ip6'} to ${bare(own)}`;
+}
+
+const toServices = FAMILIES.map(
+  ({ family, name }) => `meta l4proto { tcp, udp, sctp } ${name} daddr vmap @services${family}`,
+);
+
+/** A chain for each service and family, the maps that lead there, and the chains at hooks. */
+function balancer(
+  networks: readonly KnownNetwork[],
+  hooked: ReadonlyArray<readonly [string, readonly string[]]>,
+): RuleSet {
+  const services = networks.flatMap((network) => network.services.map((service) => ({ network, service })));
+  const chains = new Map(hooked);
   for (const { network, service } of services)
     for (const { family, name } of FAMILIES)
       if (vipsOf(service, family).length > 0)

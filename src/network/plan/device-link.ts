@@ -47,7 +47,8 @@ export function deviceOptions(driver: string, { Options = {} }: NetworkSettings)
   return { mode, parent };
 }
 
-type Pool = NonNullable<NonNullable<NetworkSettings['IPAM']>['Config']>[number];
+/** A subnet, and which of its addresses are given out. */
+export type Pool = NonNullable<NonNullable<NetworkSettings['IPAM']>['Config']>[number];
 
 /** An address of a pool that nobody has, the next one after `last`, with its prefix length. */
 export function freeAddress(pool: Pool, taken: ReadonlySet<string>, last?: string): string {

@@ -1,3 +1,4 @@
+import { hasFallback } from './balance.ts';
 import { type Batch, batch } from './batch.ts';
 import type { KnownNetwork, KnownNetworks } from './known.ts';
 import { bare, isIpv4, LINK_PREFIX, MACHINE, sandboxOf } from './names.ts';
@@ -25,8 +26,9 @@ export function endedConnections(before: KnownNetworks | undefined, after: Known
     );
     const isMesh = network.published !== undefined;
     for (const { namespace } of network.tasks) forget(namespace, isMesh ? ended : [...ended, ...unled]);
-    if (!isMesh) continue;
     const sandbox = sandboxOf(after.owner, network.id);
+    if (hasFallback(network)) forget(sandbox, [...ended, ...unled]);
+    if (!isMesh) continue;
     forget(sandbox, ended);
     if (!servedPorts(network).isSubsetOf(servedPorts(was)))
       forget(sandbox, [`${forgetting(endsOf(network).sandbox)} -p udp`]);

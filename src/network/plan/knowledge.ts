@@ -37,10 +37,7 @@ export interface Self {
 }
 
 /** An interface of a container. */
-export interface ContainerPlace {
-  readonly namespace: string;
-  readonly interface: number;
-}
+export type ContainerPlace = Pick<LocalTask, 'namespace' | 'interface' | 'otherNameServers'>;
 
 /** The facts of one network by their kind. */
 interface Facts {
@@ -85,7 +82,7 @@ export function knownNetworks(facts: Iterable<NetworkFact>, self: Self, own: Own
     else of.services.push(fact);
   }
   const all = [...byNetwork.values()];
-  const nodes = all.flatMap((one) => one.nodes);
+  const nodes = all.flatMap((one) => one.nodes).filter(({ DataPathAddr }) => DataPathAddr !== '');
   const ways = waysOfTasks(all, self);
   const networks = all.flatMap(({ network, ...rest }) =>
     // Every node is told of the network of published ports; as long as none is published there is nothing to pass on.

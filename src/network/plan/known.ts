@@ -76,6 +76,9 @@ export interface TunnelPeer {
   readonly node: string;
 }
 
+/** The VXLAN id of a network that does not leave its node. */
+export const NO_VXLAN = 0;
+
 export interface KnownNetwork {
   readonly id: NetworkId;
   /**
@@ -111,6 +114,8 @@ export interface LocalTask {
   readonly isWayOut: boolean;
   /** Whether it asks for names through this one, having no way out. */
   readonly isWayToNames: boolean;
+  /** Of a container that was made before it was in any of our networks: whom it asks for names instead of the node. */
+  readonly otherNameServers?: readonly string[];
 }
 
 /** A task, or a node itself, that is reached through another node. */

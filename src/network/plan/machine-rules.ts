@@ -10,6 +10,9 @@ import { endsOf, NAME_SERVER } from './uplink.ts';
 /** Where this machine listens for questions: port 53 may be another program's on all addresses. */
 export const NAMES_PORT = 10_053;
 
+/** In the mark of the first packet that a client sends to a published port over IPv6, where the machine itself takes it. */
+export const TO_PUBLISHED_PORT = '0x4000000';
+
 /** The machine passes packets on for its networks alone. */
 const NOT_BETWEEN_NEIGHBOURS = 'iifname @closed_links oifname @closed_links drop';
 
@@ -29,10 +32,10 @@ export function machineRules({
   const subnets = [ALONE_SUBNET, ...outward.flatMap((network) => network.subnets).filter(isIpv4)];
   const encrypted = networks.filter(isEncrypted).flatMap((network) => network.subnets);
   const mesh = outward.find((network) => network.published !== undefined);
-  const published = (mesh?.published ?? []).map((port) => `${port.protocol} . ${port.published}`);
+  const published = (mesh?.published ?? []).map(keyOf);
   const set = (type: string, elements: readonly string[]): NftSet => ({ kind: 'set', type, elements });
   const map = (type: string, elements: readonly string[]): NftSet => ({ kind: 'map', type, elements });
-  const toHostPorts = hostPorts.map((port) => `${port.protocol} . ${port.published} : goto ${chainOf(port)}`);
+  const toHostPorts = hostPorts.map((port) => `${keyOf(port)} : goto ${chainOf(port)}`);
   return {
     family: 'inet',
     sets: new Map([
@@ -49,6 +52,7 @@ export function machineRules({
       ['closed_links', linkSet(closedLinks)],
       ['askers', set(`ipv4_addr; flags dynamic, timeout; timeout 10s; size ${ALONE_ADDRESSES}`, [])],
       ['published', set('inet_proto . inet_service', published)],
+      ['relayed', set('inet_proto . inet_service', [...new Set([...published, ...hostPorts.map(keyOf)])])],
       ['host_ports', map('inet_proto . inet_service : verdict', toHostPorts)],
     ]),
     chains: new Map([
@@ -138,6 +142,13 @@ function publishedChains(
   return [
     ['published_to_others', ['type nat hook prerouting priority dstnat;', ...notFromOthers, ...rules]],
     ['published_to_this', ['type nat hook output priority -100;', ...rules]],
+    [
+      'published_over_ipv6',
+      [
+        'type nat hook input priority 100;',
+        `meta nfproto ipv6 iifname != "lo" meta l4proto . th dport @relayed meta mark set meta mark | ${TO_PUBLISHED_PORT}`,
+      ],
+    ],
   ];
 }
 
@@ -148,6 +159,10 @@ const notFromOthers = [
   // Left to the kernel, which drops it: a neighbour can send there as well.
   'ip daddr 127.0.0.0/8 accept',
 ];
+
+function keyOf({ protocol, published }: Pick<HostPort, 'protocol' | 'published'>): string {
+  return `${protocol} . ${published}`;
+}
 
 function chainOf({ protocol, published }: HostPort): string {
   return `host_${protocol}_${published}`;

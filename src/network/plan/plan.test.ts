@@ -21,6 +21,7 @@ test('a node with a task has a sandbox for its network, and a table of who is wh
       set members4 { type ipv4_addr; elements = { 192.0.2.1, 192.0.2.2 }; }
       set members6 { type ipv6_addr; }
       set published { type inet_proto . inet_service; }
+      set relayed { type inet_proto . inet_service; }
       set subnets { type ipv4_addr; flags interval; elements = { 10.0.1.0/24, 169.254.0.0/17 }; }
       chain answers {
         udp sport 10053 udp sport set 53 notrack
@@ -66,6 +67,10 @@ test('a node with a task has a sandbox for its network, and a table of who is wh
         iifname "br-*" fib saddr . iif oif missing drop
         iifname "docker0" oifname != "docker0" oifname != "br-*" ip saddr != @members4 drop
         iifname "br-*" oifname != "docker0" oifname != "br-*" ip saddr != @members4 drop
+      }
+      chain published_over_ipv6 {
+        type nat hook input priority 100;
+        meta nfproto ipv6 iifname != "lo" meta l4proto . th dport @relayed meta mark set meta mark | 0x4000000
       }
       chain published_to_others {
         type nat hook prerouting priority dstnat;
@@ -136,6 +141,27 @@ test('a node with a task has a sandbox for its network, and a table of who is wh
         drop
       }
     }",
+        "table inet ruche_networks {
+      map services4 { type ipv4_addr : verdict; elements = { 10.0.1.9 : goto to_demo_web_4 }; }
+      map services6 { type ipv6_addr : verdict; }
+      chain as_this_node {
+        type nat hook postrouting priority srcnat;
+        meta nfproto ipv4 ct status dnat snat ip to 10.0.1.2
+      }
+      chain to_demo_web_4 {
+        dnat ip to numgen inc mod 2 map { 0 : 10.0.1.3, 1 : 10.0.1.4 }
+      }
+      chain to_services {
+        type nat hook prerouting priority dstnat;
+        meta l4proto { tcp, udp, sctp } ip daddr vmap @services4
+        meta l4proto { tcp, udp, sctp } ip6 daddr vmap @services6
+      }
+      chain within_alone {
+        type filter hook prerouting priority raw;
+        iifname "br0" ip daddr 10.0.1.0/24 accept
+        notrack
+      }
+    }",
       ],
       "r-web1": [
         "link eth0 veth mtu 1450 mac 02:42:0a:00:01:03",
@@ -194,6 +220,7 @@ test('a port of the machine alone leads to a task, which needs no network for it
       set members4 { type ipv4_addr; }
       set members6 { type ipv6_addr; }
       set published { type inet_proto . inet_service; }
+      set relayed { type inet_proto . inet_service; elements = { tcp . 8080 }; }
       set subnets { type ipv4_addr; flags interval; elements = { 169.254.0.0/17 }; }
       chain answers {
         udp sport 10053 udp sport set 53 notrack
@@ -223,6 +250,10 @@ test('a port of the machine alone leads to a task, which needs no network for it
       chain never_in_the_clear {
       }
       chain passed_to_data_path {
+      }
+      chain published_over_ipv6 {
+        type nat hook input priority 100;
+        meta nfproto ipv6 iifname != "lo" meta l4proto . th dport @relayed meta mark set meta mark | 0x4000000
       }
       chain published_to_others {
         type nat hook prerouting priority dstnat;
@@ -287,6 +318,7 @@ test('a published port of sctp is led as those of tcp and udp are', () => {
   expect(lines.filter((line) => line.includes('sctp')).map((line) => line.trim())).toMatchInlineSnapshot(`
     [
       "set published { type inet_proto . inet_service; elements = { sctp . 9899 }; }",
+      "set relayed { type inet_proto . inet_service; elements = { sctp . 9899 }; }",
       "map published { type inet_proto . inet_service : verdict; elements = { sctp . 9899 : goto port_sctp_9899 }; }",
       "chain port_sctp_9899 {",
       "meta l4proto sctp dnat ip to numgen inc mod 2 map { 0 : 10.0.1.3, 1 : 10.0.1.4 }:99",

@@ -1,5 +1,5 @@
 import { aloneItems } from './alone.ts';
-import { clientRules } from './balance.ts';
+import { clientRules, fallbackRules, hasFallback } from './balance.ts';
 import { frameRules } from './frames.ts';
 import type { Item } from './items.ts';
 import { hasNetworks, type KnownNetwork, type KnownNetworks } from './known.ts';
@@ -38,6 +38,7 @@ export function planNode(known: KnownNetworks): NodePlan {
     const sandbox = sandboxOf(known.owner, network.id);
     add(sandbox, [...sandboxItems(network, known), tableItem(frameRules(network))]);
     if (network.published !== undefined) add(sandbox, meshRules(network).map(tableItem));
+    if (hasFallback(network)) add(sandbox, [tableItem(fallbackRules(network))]);
     for (const task of network.tasks) add(task.namespace, taskItems(network, task));
   }
   if (known.networks.some((network) => network.own.length > 0 && isEncrypted(network)))
@@ -48,11 +49,15 @@ export function planNode(known: KnownNetworks): NodePlan {
     add(MACHINE, items.machine);
     add(task.namespace, items.task);
   }
+  // The node passes no questions on for those in internal networks alone.
+  const leaving = known.networks.flatMap(({ tasks }) => tasks.filter(({ isWayOut }) => isWayOut));
+  const otherNameServers = new Map(leaving.map((task) => [task.namespace, task.otherNameServers]));
   // Tasks of the same networks share their rules, which are made, and compared, once for all of them.
   const made = new Map<string, Item>();
   for (const [namespace, networks] of clientsOf(known)) {
-    const key = networks.map(({ id }) => id).join();
-    const rules = made.get(key) ?? tableItem(clientRules(networks));
+    const servers = otherNameServers.get(namespace) ?? [];
+    const key = [...networks.map(({ id }) => id), ...servers].join();
+    const rules = made.get(key) ?? tableItem(clientRules(networks, servers));
     made.set(key, rules);
     add(namespace, [rules]);
   }

@@ -1,6 +1,6 @@
 import { macOf } from '../../model/index.ts';
 import type { Item, Veth } from './items.ts';
-import type { KnownNetwork, KnownNetworks, LocalTask, RemoteEndpoint } from './known.ts';
+import { type KnownNetwork, type KnownNetworks, type LocalTask, NO_VXLAN, type RemoteEndpoint } from './known.ts';
 import { meshItems } from './mesh.ts';
 import { aloneOn, bare, familyOf, isIn, isIpv4, portOf } from './names.ts';
 import { tunnelsOf } from './tunnels.ts';
@@ -14,6 +14,9 @@ const settings: readonly Item[] = [
   { kind: 'setting', name: 'ipv4/conf/all/send_redirects', value: '0' },
   { kind: 'setting', name: 'ipv4/conf/default/send_redirects', value: '0' },
 ];
+
+/** To the tasks of a service: see `fallbackRules`. */
+const forwardsIpv6: Item = { kind: 'setting', name: 'ipv6/conf/all/forwarding', value: '1' };
 
 /**
  * The namespace that stands for a network on this node:
@@ -32,12 +35,13 @@ export function sandboxItems(network: KnownNetwork, { dataPath, owner }: KnownNe
   const vxlan: Item = { kind: 'link', type: 'vxlan', name: 'vx0', mtu, master: 'br0', vxlanId, port, ...way };
   return [
     ...settings,
-    vxlan,
+    ...(own.every(isIpv4) ? [] : [forwardsIpv6]),
+    ...(vxlanId === NO_VXLAN ? [] : [vxlan]),
     ...network.tasks.map((task) => portItem(task, mtu)),
     // After its ports: one that is put into service without any sends nothing until the kernel looks at it again, up to a second later.
     bridge,
     ...own.map((address): Item => ({ kind: 'address', device: 'br0', address })),
-    // Clients choose a task by themselves. Here an address is reached that has none, or by who only asks whether it is there.
+    // Clients choose a task by themselves. Here an address is reached that has none, by who could not choose, or only asks whether it is there.
     ...network.services.flatMap(({ vips }) => vips.map((vip) => aloneOn('br0', vip))),
     ...wayOut(network),
     ...(network.published === undefined ? [] : meshItems(network)),

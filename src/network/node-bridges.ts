@@ -1,0 +1,72 @@
+import { existsSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+import { messageOf, Refusal, Unavailable } from '../base/index.ts';
+import { replaceFile } from '../files/index.ts';
+import type { NetworkFact, NodeId, TaskId } from '../model/index.ts';
+import { type BridgeLeases, type BridgeSurroundings, withBridges } from './plan/bridges.ts';
+
+// {"version":1,"leases":{NETWORK:{"pools":…,"tasks":…}}}
+const VERSION = 1;
+
+type Surroundings = Omit<BridgeSurroundings, 'nodeId'>;
+
+/** The bridges of this node. What it gave out there stands in a file: containers are made with their addresses, and keep them over a reboot. */
+export class NodeBridges {
+  readonly #path: string;
+  readonly #surroundings: Surroundings;
+  #leases: BridgeLeases;
+  #refusals: ReadonlyMap<TaskId, Refusal> = new Map();
+  #written: string;
+  #writing: Promise<void> = Promise.resolve();
+
+  private constructor(path: string, surroundings: Surroundings, leases: BridgeLeases) {
+    this.#path = path;
+    this.#surroundings = surroundings;
+    this.#leases = leases;
+    this.#written = this.#text();
+  }
+
+  /** Rejects with `state-unreadable`. */
+  static async open(path: string, surroundings: Surroundings): Promise<NodeBridges> {
+    if (!existsSync(path)) return new NodeBridges(path, surroundings, {});
+    try {
+      const { version, leases } = JSON.parse(await readFile(path, 'utf8'));
+      if (version !== VERSION) throw new Error(`it has format ${version}, not ${VERSION}`);
+      return new NodeBridges(path, surroundings, leases);
+    } catch (cause) {
+      throw new Refusal('state-unreadable', { file: path, reason: messageOf(cause), cause });
+    }
+  }
+
+  /** What the managers told, as this node is to plan it: see `withBridges`. */
+  complete(told: ReadonlyMap<string, NetworkFact>, nodeId: NodeId): ReadonlyMap<string, NetworkFact> {
+    const { facts, leases, refusals } = withBridges(told, this.#leases, { ...this.#surroundings, nodeId });
+    this.#leases = leases;
+    this.#refusals = refusals;
+    return facts;
+  }
+
+  /** Resolves when what the task was given is durable. Rejects where it can't be in one of its bridges. */
+  async confirm(taskId: TaskId): Promise<void> {
+    const refusal = this.#refusals.get(taskId);
+    if (refusal !== undefined) throw refusal;
+    if (!Object.values(this.#leases).some(({ tasks }) => taskId in tasks)) return;
+    const write = () => this.#write();
+    this.#writing = this.#writing.then(write, write);
+    await this.#writing;
+  }
+
+  async #write(): Promise<void> {
+    const text = this.#text();
+    try {
+      if (text !== this.#written) await replaceFile(this.#path, text);
+    } catch (cause) {
+      throw new Unavailable('agent-state-unwritten', { reason: messageOf(cause), cause });
+    }
+    this.#written = text;
+  }
+
+  #text(): string {
+    return JSON.stringify({ version: VERSION, leases: this.#leases });
+  }
+}

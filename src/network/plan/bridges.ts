@@ -1,0 +1,246 @@
+import { Refusal } from '../../base/index.ts';
+import {
+  formatAddress,
+  formatPrefix,
+  MTU_OPTION,
+  type NetworkFact,
+  type NetworkFacts,
+  type NetworkId,
+  type NetworkSettings,
+  type NodeId,
+  networkFactKey,
+  parseAddress,
+  parsePrefix,
+  type TaskId,
+  type TaskInNetwork,
+} from '../../model/index.ts';
+import { freeAddress, gatewayOf, type Pool } from './device-link.ts';
+import { ownTasks } from './knowledge.ts';
+import { NO_VXLAN } from './known.ts';
+import { bare, doOverlap, isIn, isIpv4 } from './names.ts';
+import { UPLINK_MTU } from './uplink.ts';
+
+/** That of a task's link to a gateway bridge: behind those of all networks that it names. */
+const GATEWAY_INTERFACE = 99;
+/** The links between machine, sandboxes and tasks are there. */
+const LINK_LOCAL = '169.254.0.0/16';
+/** What IPv4 and a pair of links bear, bytes; IPv6 needs more. */
+const MTUS = { least: 68, least6: 1_280, most: 65_535 };
+
+/** What a node has given out in one bridge. */
+export interface BridgeLease {
+  readonly pools: readonly Pool[];
+  readonly mtu: number;
+  /** One address of each pool. */
+  readonly tasks: Readonly<Record<TaskId, readonly string[]>>;
+  /** Those that were given last: one that came back is the last to be given again. */
+  readonly last: readonly string[];
+}
+
+export type BridgeLeases = Readonly<Record<NetworkId, BridgeLease>>;
+
+export interface BridgeSurroundings {
+  readonly nodeId: NodeId;
+  /** Of a network that was made with `--config-only`; throws a `Refusal` where there is none. */
+  readonly settingsOf: (name: string) => NetworkSettings;
+  /** What the machine reaches by itself, in CIDR form. */
+  readonly reached: () => readonly string[];
+}
+
+export interface Bridged {
+  readonly facts: ReadonlyMap<string, NetworkFact>;
+  readonly leases: BridgeLeases;
+  /** Why tasks can't be in their bridges. */
+  readonly refusals: ReadonlyMap<TaskId, Refusal>;
+}
+
+interface Bridge {
+  readonly network: NetworkFacts;
+  readonly tasks: readonly TaskInNetwork[];
+}
+
+/**
+ * What a node was told, with its bridges as networks in which it is the only node and gives the addresses itself: so they are planned, mended
+ * and answered for as all others. There is one for each network of the driver `bridge`, and a gateway bridge beside each network whose tasks
+ * would have IPv6 alone: the ways out and to names are of IPv4. Who had an address in `before` keeps it. Walks all facts.
+ */
+export function withBridges(
+  told: ReadonlyMap<string, NetworkFact>,
+  before: BridgeLeases,
+  surroundings: BridgeSurroundings,
+): Bridged {
+  const leases: Record<NetworkId, BridgeLease> = {};
+  const refusals = new Map<TaskId, Refusal>();
+  const networks = [...told.values()].filter((fact) => fact.Kind === 'network');
+  if (!networks.some((network) => isBridge(network) || hasIpv6Alone(network))) return { facts: told, leases, refusals };
+  const own = ownTasks(told, surroundings.nodeId);
+  const bridges = [...namedBridges(networks, own), ...gatewayBridges(networks, own)];
+  const taken = [LINK_LOCAL, ...networks.flatMap(({ Driver, Subnets }) => (Driver === undefined ? Subnets : []))];
+  const made: NetworkFact[] = [];
+  // Those first that have their subnets already.
+  const isNew = ({ network }: Bridge) => Number(before[network.Network] === undefined);
+  for (const bridge of bridges.sort((a, b) => isNew(a) - isNew(b))) {
+    const { network, tasks } = bridge;
+    const lease = refusalOr(() => keptLease(before[network.Network], taken) ?? newLease(network, taken, surroundings));
+    if (lease instanceof Refusal) {
+      for (const { ID } of tasks) refusals.set(ID, lease);
+      continue;
+    }
+    const given = withAddresses(lease, tasks, refusals);
+    leases[network.Network] = given;
+    taken.push(...subnetsOf(given.pools));
+    made.push(...factsOf(bridge, given, told, surroundings.nodeId));
+  }
+  const facts = new Map([...told].filter(([, { Network }]) => leases[Network] === undefined));
+  for (const fact of made) facts.set(networkFactKey(fact), fact);
+  return { facts, leases, refusals };
+}
+
+function isBridge({ Driver }: NetworkFacts): boolean {
+  return Driver?.Name === 'bridge';
+}
+
+function hasIpv6Alone({ Driver, Subnets }: NetworkFacts): boolean {
+  return Driver === undefined && !Subnets.some(isIpv4);
+}
+
+function namedBridges(networks: readonly NetworkFacts[], own: readonly TaskInNetwork[]): readonly Bridge[] {
+  return networks
+    .filter(isBridge)
+    .map((network) => ({ network, tasks: own.filter(({ Network }) => Network === network.Network) }));
+}
+
+/** Those who meet there share a network anyway, and it is as closed as that. Nobody has a name in it. */
+function gatewayBridges(networks: readonly NetworkFacts[], own: readonly TaskInNetwork[]): readonly Bridge[] {
+  const planned = networks.filter((network) => network.Driver === undefined || isBridge(network));
+  const withIpv4 = new Set(planned.filter((network) => !hasIpv6Alone(network)).map(({ Network }) => Network));
+  const served = new Set(own.flatMap(({ ID, Network }) => (withIpv4.has(Network) ? ID : [])));
+  const openFirst = networks
+    .filter(hasIpv6Alone)
+    .sort((a, b) => Number(a.Internal) - Number(b.Internal) || (a.Network < b.Network ? -1 : 1));
+  return openFirst.flatMap((network) => {
+    // Names of links are made of an id's beginning.
+    const Network = `4${network.Network.slice(0, -1)}` as NetworkId;
+    const tasks = own
+      .filter((task) => task.Network === network.Network && !served.has(task.ID))
+      .map((task) => ({ ...task, Network, Interface: GATEWAY_INTERFACE, IsServing: false }));
+    for (const { ID } of tasks) served.add(ID);
+    return tasks.length === 0 ? [] : { network: { ...network, Network }, tasks };
+  });
+}
+
+/** The cluster knows nothing of these subnets: where it gives one to a network of its own, the bridge gives way. */
+function keptLease(lease: BridgeLease | undefined, taken: readonly string[]): BridgeLease | undefined {
+  return subnetsOf(lease?.pools ?? []).some((subnet) => overlapIn(taken, subnet)) ? undefined : lease;
+}
+
+function newLease({ Driver }: NetworkFacts, ofNetworks: readonly string[], around: BridgeSurroundings): BridgeLease {
+  const {
+    IPAM,
+    Options = {},
+    EnableIPv6,
+  }: NetworkSettings = Driver?.ConfigFrom === undefined ? (Driver ?? {}) : around.settingsOf(Driver.ConfigFrom);
+  const { [MTU_OPTION]: wantedMtu = UPLINK_MTU, ...others } = Options;
+  const [unknown] = Object.keys(others);
+  if (unknown !== undefined) throw new Refusal('not-built-yet', { what: `the option ${unknown} of bridge networks` });
+  const taken = [...ofNetworks, ...around.reached()];
+  const { true: four = [], false: six = [] } = Object.groupBy(
+    (IPAM?.Config ?? []).filter(({ Subnet }) => Subnet),
+    ({ Subnet = '' }) => String(isIpv4(Subnet)),
+  );
+  if (four.length > 1 || six.length > 1) throw unusable('a bridge has one subnet of each family');
+  if (EnableIPv6 === true && six.length === 0) throw unusable('for IPv6 a bridge needs a --subnet');
+  const mtu = Number(wantedMtu);
+  if (!Number.isInteger(mtu) || mtu < (six.length > 0 ? MTUS.least6 : MTUS.least) || mtu > MTUS.most)
+    throw unusable(`packets can't be ${wantedMtu} bytes large`);
+  const pools = [...(four.length > 0 ? four : [{ Subnet: freeSubnet(taken) }]), ...six].map(asKernelWrites);
+  for (const subnet of subnetsOf(pools)) {
+    const other = overlapIn(taken, subnet);
+    if (other !== undefined) throw unusable(`${subnet} overlaps ${other}, which is in use there`);
+  }
+  return { pools, mtu, tasks: {}, last: [] };
+}
+
+/** What the kernel refuses, or lists in other words, would hold up all networks of the node. */
+function asKernelWrites(pool: Pool): Pool {
+  const [subnet, gateway] = [parsePrefix(pool.Subnet ?? ''), parseAddress(gatewayOf(pool))];
+  if (subnet === undefined || gateway === undefined) throw unusable(`${pool.Subnet} is no subnet with a gateway`);
+  const [Subnet, Gateway] = [formatPrefix(subnet), formatAddress(gateway)];
+  if (!isIn(Subnet, Gateway)) throw unusable(`the gateway ${Gateway} is not in ${Subnet}`);
+  return { ...pool, Subnet, Gateway };
+}
+
+/** Of the range that Docker takes its bridges from. */
+function freeSubnet(taken: readonly string[]): string {
+  for (let second = 18; second < 32; second++)
+    for (let third = 0; third < 256; third += 16) {
+      const subnet = `172.${second}.${third}.0/20`;
+      if (overlapIn(taken, subnet) === undefined) return subnet;
+    }
+  throw unusable('all of 172.18.0.0 to 172.31.255.255 is in use there: give it a --subnet of IPv4');
+}
+
+function withAddresses(
+  lease: BridgeLease,
+  wanting: readonly TaskInNetwork[],
+  refusals: Map<TaskId, Refusal>,
+): BridgeLease {
+  const tasks: Record<TaskId, readonly string[]> = {};
+  const taken = new Set(wanting.flatMap(({ ID }) => lease.tasks[ID] ?? []).map(bare));
+  let { last } = lease;
+  const next = () => {
+    const addresses = lease.pools.map((pool, at) => freeAddress(pool, taken, last[at]));
+    last = addresses.map(bare);
+    for (const address of last) taken.add(address);
+    return addresses;
+  };
+  for (const { ID } of wanting) {
+    const addresses = lease.tasks[ID] ?? refusalOr(next);
+    if (addresses instanceof Refusal) refusals.set(ID, addresses);
+    else tasks[ID] = addresses;
+  }
+  return { ...lease, tasks, last };
+}
+
+function factsOf(
+  { network, tasks }: Bridge,
+  lease: BridgeLease,
+  told: ReadonlyMap<string, NetworkFact>,
+  nodeId: NodeId,
+): readonly NetworkFact[] {
+  const { Driver: _driver, Encrypted: _encrypted, ...plain } = network;
+  const { Network } = network;
+  const gateways = lease.pools.map((pool) => `${gatewayOf(pool)}/${pool.Subnet?.split('/')[1]}`);
+  // A service without tasks here would hide its name in the asker's other networks.
+  const services = new Set(tasks.flatMap(({ IsServing, ServiceID }) => (IsServing ? ServiceID : [])));
+  return [
+    { ...plain, VxlanID: NO_VXLAN, Subnets: subnetsOf(lease.pools), MTU: lease.mtu },
+    { Kind: 'node', Network, ID: nodeId, Addresses: gateways, DataPathAddr: '' },
+    ...tasks.flatMap((task) => {
+      const Addresses = lease.tasks[task.ID];
+      return Addresses === undefined ? [] : { ...task, Addresses };
+    }),
+    ...[...services].flatMap((ID) => told.get(networkFactKey({ Kind: 'service', Network, ID })) ?? []),
+  ];
+}
+
+function subnetsOf(pools: readonly Pool[]): readonly string[] {
+  return pools.map(({ Subnet = '' }) => Subnet);
+}
+
+function overlapIn(ranges: readonly string[], subnet: string): string | undefined {
+  return ranges.find((range) => doOverlap(range, subnet));
+}
+
+function unusable(why: string): Refusal {
+  return new Refusal('network-settings-unusable', { why });
+}
+
+function refusalOr<T>(decide: () => T): T | Refusal {
+  try {
+    return decide();
+  } catch (error) {
+    if (error instanceof Refusal) return error;
+    throw error;
+  }
+}
