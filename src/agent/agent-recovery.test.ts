@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { Refusal } from '../base/index.ts';
-import type { TaskId } from '../model/index.ts';
+import type { NetworkId, TaskId } from '../model/index.ts';
 import { AgentWorld, complete, increment, task, template, worldWith } from './agent-world.ts';
 import { decodeState } from './state-format.ts';
 
@@ -219,4 +219,17 @@ describe('the engine', () => {
     await world.pass(1000);
     expect(world.manager.statusOf('t1')).toMatchObject({ State: 'failed' });
   });
+});
+
+test('a task that a restored cluster places once more, with another address, gets another container', async () => {
+  const at = (address: string) => [
+    { ...task('t'), NetworksAttachments: [{ Network: 'net' as NetworkId, Addresses: [address] }] },
+  ];
+  const world = new AgentWorld();
+  world.manager.assign(complete(9, at('10.0.1.5/24')));
+  await world.start();
+  await world.pass(1_000);
+  world.manager.assign({ ...complete(3, at('10.0.1.6/24')), fence: { epoch: 2, term: 1, index: 3 } });
+  await world.pass(15_000);
+  expect([world.count('create'), world.running().length, world.manager.stateOf('t')]).toEqual([2, 1, 'running']);
 });

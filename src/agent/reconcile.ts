@@ -1,4 +1,4 @@
-import type { TaskId, TaskTemplate } from '../model/index.ts';
+import { equalCanonical, type TaskId, type TaskTemplate } from '../model/index.ts';
 import type { AssignedTask, Assignments, Fence } from '../rpc/index.ts';
 
 /** What the agent was told to run, as of one fence. */
@@ -71,6 +71,20 @@ function reconcileComplete({ arriving, tasks }: Held, { fence, part, tasks: name
   const last = new Set(named.map(({ ID }) => ID));
   const removed = [...tasks.keys()].filter((id) => !last.has(id) && earlier?.has(id) !== true);
   return { kind: 'apply', removed, isLast: true };
+}
+
+/** Whether a task that is held comes as one that was just placed, with other addresses or devices. */
+export function isPlacedAnew(held: AssignedTask, told: AssignedTask): boolean {
+  const given = ({ NetworksAttachments = [], GenericResources = [] }: AssignedTask) => [
+    NetworksAttachments,
+    GenericResources,
+  ];
+  return (
+    told.Status.State === 'assigned' &&
+    told.DesiredState !== 'shutdown' &&
+    told.DesiredState !== 'remove' &&
+    !equalCanonical(given(held), given(told))
+  );
 }
 
 /** Whether the template of each task comes with it, or is held and stays. */

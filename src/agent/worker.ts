@@ -16,6 +16,7 @@ import { KnownContainers } from './known-containers.ts';
 import { Looks } from './looks.ts';
 import type { StatusOutbox } from './outbox.ts';
 import type { AgentLog, TaskFiles } from './ports.ts';
+import { isPlacedAnew } from './reconcile.ts';
 import type { AgentRecord } from './state.ts';
 import type { StateMarks, StateSource } from './state-marks.ts';
 import { StatusReports } from './status-reports.ts';
@@ -259,12 +260,14 @@ export class Worker {
       this.#begin(task);
       return;
     }
+    // Placed once more after a restore: its container has what is another's now, and it begins anew when that is gone.
+    if (isPlacedAnew(entry.task, task)) this.#unassign(task.ID);
     entry.template = this.#held.templateOf(task) ?? entry.template;
     this.#tell(entry, { kind: 'desired', state: task.DesiredState });
     // The manager knows less than it was told, e.g. after a restore: ours is the truth.
     const { status } = entry.machine;
     const isBehind = compareStates(status.State, task.Status.State) > 0 && compareStates(status.State, 'accepted') >= 0;
-    if (isComplete && isBehind) this.#reports.report(task.ID, status, false);
+    if (isComplete && isBehind && !entry.machine.isRemoved) this.#reports.report(task.ID, status, false);
   }
 
   #begin(task: AssignedTask, isRestored = false): void {

@@ -35,7 +35,7 @@ test('reports of all agents share one proposal and are acknowledged when it is c
   expect(proposer.entries).toEqual([1, 2]);
 });
 
-test('a report of another node, of a gone task, or of an earlier state changes nothing and is acknowledged', async () => {
+test('a report of another node, of a task that is gone or not assigned yet, or of an earlier state changes nothing and is acknowledged', async () => {
   const { store, join } = setUp(onNode1);
   const agent = await join('node1');
   const before = store.index;
@@ -45,6 +45,7 @@ test('a report of another node, of a gone task, or of an earlier state changes n
     batch: 1,
     statuses: [
       { taskId: 'd' as TaskId, status: { State: 'failed', Message: 'm', Timestamp: '2026-01-02T03:04:05Z' } },
+      { taskId: 'c' as TaskId, status: { State: 'running', Message: 'm', Timestamp: '2026-01-02T03:04:05Z' } },
       { taskId: 'gone' as TaskId, status: { State: 'failed', Message: 'm', Timestamp: '2026-01-02T03:04:05Z' } },
       { taskId: 'a' as TaskId, status: { State: 'preparing', Message: 'm', Timestamp: '2026-01-02T03:04:05Z' } },
       { taskId: 'b' as TaskId, status: { State: 'orphaned', Message: 'm', Timestamp: '2026-01-02T03:04:05Z' } },

@@ -190,6 +190,8 @@ function isSuperseded(view: View, { id, isEnded, isRegistered, nodeId }: Session
 
 /** An observed state never goes down; `remove` and `orphaned` are not an agent's to say. */
 function isNews(task: Task, status: TaskStatus): boolean {
+  // Bound to its node, and not given to it yet: the node knows it from a time that a restore undid, and it has no addresses here.
+  if (compareStates(task.Status.State, 'assigned') < 0) return false;
   if (status.State === 'remove' || status.State === 'orphaned') return false;
   return compareStates(status.State, task.Status.State) >= 0 && !equalCanonical(status, task.Status);
 }
