@@ -2,7 +2,7 @@ import { messageOf } from '../base/index.ts';
 import { branchCounter } from './branches.ts';
 import { applyFault } from './faults/apply.ts';
 import { convergence } from './invariants/convergence.ts';
-import { observersOf } from './invariants/index.ts';
+import { invariants, observersOf } from './invariants/index.ts';
 import type { Scenario } from './plan/index.ts';
 import { drive, ms } from './virtual/index.ts';
 import type { Seams } from './world/seams.ts';
@@ -54,6 +54,7 @@ export async function runScenario(options: RunOptions): Promise<RunResult> {
   const settling = new Settling(world);
   const pace = new Pace(world);
   world.observers.push(...observersOf(world), branchCounter(world), settling, pace);
+  world.onEpoch = () => world.observers.splice(0, invariants.length, ...observersOf(world));
   world.timeline.after(0, () => world.begin());
   for (const { atMs, fault, request } of scenario.events) {
     world.timeline.at(ms(BEGIN_MS + atMs), () => {

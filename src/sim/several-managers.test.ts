@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { clusterPlan, drawScenario, type Plan } from './plan/index.ts';
+import { clusterPlan, drawScenario, namedPlans, type Plan } from './plan/index.ts';
 import { runScenario } from './run.ts';
 import { untouched } from './world/seams.ts';
 
@@ -15,6 +15,31 @@ test.each([
   expect(settledMs).toBeDefined();
   expect(counts.get('branch read on a follower')).toBeGreaterThan(0);
   expect(counts.get('branch stores compared')).toBeGreaterThan(0);
+});
+
+/** The two large ones are played at a tenth of their size: at the whole they take half a minute of a processor. */
+function inSmall(plan: Plan): Plan {
+  const events = plan.events.map(({ request, ...event }) => {
+    if (request?.kind !== 'create') return { ...event, ...(request && { request }) };
+    return { ...event, request: { ...request, wish: { ...request.wish, replicas: request.wish.replicas / 10 } } };
+  });
+  return { ...plan, events, cluster: { ...plan.cluster, ...(plan.cluster.workers === 2_000 && { workers: 200 }) } };
+}
+
+test.each([
+  ['join-storm', 'branch node moved to another manager'],
+  ['dead-manager', 'branch node down'],
+  ['lost-majority', 'branch new epoch'],
+  ['restored-backup', 'branch new epoch'],
+  ['ghost-nodes', 'branch removed node joins again'],
+  ['retained-tasks', 'branch job done'],
+  ['two-leaders', 'branch node of a manager that is gone'],
+  ['lost-rack', 'log many nodes lost at once: their tasks are not replaced yet'],
+])('nothing breaks in the plan %s', async (name, reached) => {
+  const plan = namedPlans.find((one) => one.name === name) ?? expect.unreachable('no such plan');
+  const { failure, counts } = await runScenario({ scenario: drawScenario(inSmall(plan), 1) });
+  expect(failure).toBeUndefined();
+  expect([...counts.keys()]).toContain(reached);
 });
 
 test('reads that wait for nothing are found to be old', async () => {

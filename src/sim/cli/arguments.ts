@@ -1,4 +1,5 @@
 import { parseArgs } from 'node:util';
+import { namedPlans } from '../plan/index.ts';
 
 export interface Arguments {
   readonly seeds: readonly [from: number, to: number];
@@ -20,9 +21,10 @@ export interface Arguments {
   readonly threads: number | undefined;
 }
 
-export const usage = `npm run sim -- [--seed N | --seeds N | --seeds FROM-TO] [--minutes M] [--plan FILE | --managers N] [--trace] [--no-shrink]
+export const usage = `npm run sim -- [--seed N | --seeds N | --seeds FROM-TO] [--minutes M] [--plan NAME | --plan FILE | --managers N] [--trace] [--no-shrink]
                [--require-coverage] [--json] [--threads N] | --self-test [--bug NAME …] [--threads N]
-npm run soak -- [--seeds N] [--minutes M] [--plan FILE | --managers N] [--progress FILE] [--threads N]
+npm run soak -- [--seeds N] [--minutes M] [--plan NAME | --plan FILE | --managers N] [--progress FILE] [--threads N]
+Plans with names: ${namedPlans.map(({ name }) => name).join(', ')}.
 Exit code 0: all held; 1: something failed, or was never reached; 2: wrong arguments or plan; 130: interrupted.
 `;
 

@@ -1,7 +1,7 @@
 // npm run sim, npm run soak
 import { readFileSync } from 'node:fs';
 import { messageOf } from '../../base/index.ts';
-import { clusterPlan, defaultPlan, type Plan, parsePlan } from '../plan/index.ts';
+import { clusterPlan, defaultPlan, namedPlans, type Plan, parsePlan } from '../plan/index.ts';
 import { type Arguments, parseArguments, usage } from './arguments.ts';
 import { selfTest } from './self-test.ts';
 import { simulate } from './simulate.ts';
@@ -35,6 +35,9 @@ async function run(): Promise<number> {
 
 function readPlan({ plan, managers, minutes }: Arguments): Plan {
   const usual = managers === 1 ? defaultPlan : clusterPlan(managers);
-  const read = plan === undefined ? usual : parsePlan(readFileSync(plan, 'utf8'));
+  const read =
+    plan === undefined
+      ? usual
+      : (namedPlans.find(({ name }) => name === plan) ?? parsePlan(readFileSync(plan, 'utf8')));
   return minutes === undefined ? read : { ...read, turmoilMs: Math.round(minutes * 60_000) };
 }

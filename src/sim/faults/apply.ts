@@ -5,6 +5,7 @@ import { hardwareOf } from '../world/hardware.ts';
 import type { Host } from '../world/host.ts';
 import { versionAfter } from '../world/versions.ts';
 import type { World } from '../world/world.ts';
+import { goOnAlone, makeBackup } from './recovery.ts';
 
 /** After a lost message nothing arrives on its connection any more, and so long nobody may know. */
 const LOSS_NOTICED: Micros = ms(5_000);
@@ -29,8 +30,7 @@ function hostsOf(world: World, name: string): readonly Host[] {
     if (managers.length > 1) world.count('branch majority lost');
     return [...(leader === undefined ? [] : [leader]), ...others].slice(0, count);
   }
-  const host = world.host(name);
-  return host === undefined ? [] : [host];
+  return name.split(',').flatMap((one) => world.host(one) ?? []);
 }
 
 function strike(world: World, host: Host, fault: Fault): void {
@@ -170,6 +170,12 @@ function befall(world: World, host: Host, fault: Fault, lasts: Micros): (() => v
     case 'diskFails':
       host.disk.faults = { ...host.disk.faults, failSync: 'batch' };
       return undefined;
+    case 'backup':
+      return makeBackup(world, host);
+    case 'survive':
+      return goOnAlone(world, host, undefined);
+    case 'restore':
+      return world.backup && goOnAlone(world, host, world.backup);
     default:
       return unreachable(fault);
   }

@@ -15,6 +15,12 @@ export const lostNodesLeft: Invariant = {
   observe: (world) => {
     const downSince = new Map<NodeId, Micros>();
     return {
+      committed: ({ changes }) => {
+        // A drain ends the patience with its tasks: the time counts from there.
+        for (const { table, before, after } of changes)
+          if (table === 'node' && after?.Spec.Availability === 'drain' && before?.Spec.Availability !== 'drain')
+            downSince.delete(after.ID);
+      },
       looked: (view) => {
         if (view === undefined) return;
         for (const node of view.list('node')) {

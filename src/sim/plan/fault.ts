@@ -1,6 +1,8 @@
 import Type, { type Static, type TProperties } from 'typebox';
 
-const node = Type.String({ description: 'the host: manager1, worker1, …' });
+const node = Type.String({
+  description: 'the host: manager1, worker1, …; or several, as of a rack, with commas between them',
+});
 const forMs = Type.Integer({ minimum: 0, description: 'how long it lasts, ms of virtual time' });
 const share = Type.Number({ minimum: 0, maximum: 1, description: 'probability' });
 
@@ -63,6 +65,12 @@ export const faultSchema = Type.Union([
   fault('diskFull', { forMs }),
   /** The next sync of the log fails: the daemon must end and recover from what is there. */
   fault('diskFails', {}),
+  /** Somebody keeps the state that the machine's manager has. */
+  fault('backup', {}),
+  /** All other managers die, and come back as workers after `forMs`; this one goes on alone, as by `--force-new-cluster`. */
+  fault('survive', { forMs }),
+  /** The same, but from the last backup. */
+  fault('restore', { forMs }),
 ]);
 
 export type Fault = Static<typeof faultSchema>;

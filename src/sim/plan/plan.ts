@@ -46,7 +46,9 @@ export const planSchema = Type.Object(
     cluster: Type.Object(
       {
         managers: Type.Integer({ minimum: 1, maximum: 7 }),
-        workers: size(100),
+        workers: size(10_000),
+        /** Workers join one by one, over this time; without it all are nodes from the beginning. */
+        joinWithinMs: Type.Optional(Type.Integer({ minimum: 0 })),
         heartbeatMs: Type.Integer({ minimum: 1 }),
         /** Log entries between two snapshots. */
         snapshotEntries: Type.Integer({ minimum: 1 }),

@@ -34,15 +34,41 @@ export class Ledger {
   readonly #possible = new Map<string, Map<string, number>>();
   /** By object, what roll-outs that failed have put back since its last request went out. */
   readonly #putBack = new Map<string, Set<string>>();
-  readonly #history = new History(ABSENT);
+  #history = new History(ABSENT);
   /** By object, the write that has no answer yet. */
   readonly #underWay = new Map<string, Write>();
   /** What roll-outs that fail would put back: nobody can say when they did, only that. */
   readonly #returns: { readonly key: string; readonly to: string; readonly write: Write; happened: boolean }[] = [];
+  /** What contradicted itself in earlier epochs. */
+  #earlier: readonly string[] = [];
   /** Another one after each thing that clients did or heard. */
   version = 0;
   /** Index of the last entry of which a client was told. A manager whose store is busy may not have come so far. */
   newest = 0;
+
+  /** Clients know that the cluster goes on from an earlier state: this one is all that they count on. */
+  beginAt(view: View): void {
+    this.#earlier = this.contradictions();
+    const keys = [...this.#possible.keys()].filter((key) => !key.startsWith('node '));
+    for (const known of [this.#possible, this.#putBack, this.#underWay]) known.clear();
+    this.#returns.length = 0;
+    this.#history = new History(ABSENT);
+    this.newest = 0;
+    for (const key of keys) {
+      // A roll-out that is under way there may fail.
+      const previous = key.startsWith('service ')
+        ? view.byName('service', key.split(' ')[1] ?? '')[0]?.PreviousSpec
+        : undefined;
+      const before = previous === undefined ? ABSENT : requestOf(previous);
+      for (const [from, to] of [
+        [ABSENT, before],
+        [before, valueIn(view, key)],
+      ] as const) {
+        this.begin(key, to, from);
+        this.acknowledge(key, to, view.index);
+      }
+    }
+  }
 
   /** A request goes out that would bring the object from `before` to `after`. */
   begin(key: string, after: string, before = ABSENT): void {
@@ -105,7 +131,7 @@ export class Ledger {
   /** Called once, at the end: what can't have happened one after the other, each a sentence. */
   contradictions(): readonly string[] {
     for (const { write, happened } of this.#returns) if (!happened) write.refused();
-    return this.#history.violations();
+    return [...this.#earlier, ...this.#history.violations()];
   }
 
   /** What is wrong with the state, as far as clients know it; each a sentence. */

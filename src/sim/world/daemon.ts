@@ -4,11 +4,11 @@ import { createLoops, serviceLoops } from '../../control/index.ts';
 import { LogServer, localLine, type Manager, startManager, type ToLog, type ToStore } from '../../manager/index.ts';
 import { type NodeRole, type TaskId, taskIdOf } from '../../model/index.ts';
 import type { Transaction } from '../../store/index.ts';
-import { openLog } from '../../wal/index.ts';
+import { openLog, type WriteAheadLog } from '../../wal/index.ts';
 import { clockOf, Process, type Timeline } from '../virtual/index.ts';
 import { agentStorage } from './agent-disk.ts';
 import { EngineLink } from './engine-link.ts';
-import type { Host } from './host.ts';
+import type { Backup, Host } from './host.ts';
 import type { ManagerCalls } from './manager-calls.ts';
 import type { MemberNetwork } from './member-network.ts';
 import type { Network } from './network.ts';
@@ -103,6 +103,7 @@ export class Daemon {
       runs: host.runs,
       line,
       ...(bootstrap === undefined ? {} : { bootstrap }),
+      ...(host.survival && { survivorEpoch: host.survival.epoch }),
       clock: this.#clock,
       random,
       log,
@@ -114,6 +115,7 @@ export class Daemon {
       askManager: seams.askManager(calls.join(host.nodeId, asked)),
       partTasks: PART_TASKS,
     });
+    host.survival = undefined;
     const { manager } = this;
     manager.onLeadership(() => this.#follow(manager));
     network.listen(host.name, {
@@ -127,9 +129,14 @@ export class Daemon {
   async #startLog(line: ReturnType<typeof localLine<ToLog, ToStore>>[1]): Promise<void> {
     const { host, random, seams, bootstrap, log, members, onFatal, onRecovered } = this.#options;
     const { logThread } = this;
+    const backup = host.survival?.backup;
+    // Of a try that was cut short.
+    if (backup !== undefined) host.forgetLog();
     const disk = new TimedDisk(host.disk, logThread, random, host.diskTraits);
     const randomBytes = (length: number) => random.bytes(length);
-    const opened = await openLog({ disk, dataKey: DATA_KEY, segmentBytes: SEGMENT_BYTES, randomBytes, onFatal });
+    const open = () => openLog({ disk, dataKey: DATA_KEY, segmentBytes: SEGMENT_BYTES, randomBytes, onFatal });
+    if (backup !== undefined) await restore((await open()).log, backup);
+    const opened = await open();
     if (opened.recovered.cutBytes > 0) onRecovered('torn end of the log cut');
     if (opened.recovered.snapshot !== undefined) onRecovered('snapshot restored');
     new LogServer({
@@ -138,6 +145,7 @@ export class Daemon {
       wal: seams.wal(opened.log),
       recovered: seams.recovered(opened.recovered),
       transport: members.join(host.nodeId, logThread, host.link),
+      isSurvivor: host.survival !== undefined,
       isFounder: bootstrap !== undefined,
       clock: this.#clockOf(logThread),
       random,
@@ -191,4 +199,12 @@ export class Daemon {
       state: seams.agentState(agentStorage(host.agentFile, process, random)),
     });
   }
+}
+
+async function restore(log: WriteAheadLog, { index, chunks }: Backup): Promise<void> {
+  const read = async function* () {
+    yield* chunks;
+  };
+  await log.writeSnapshot({ index, term: 1 }, read(), index);
+  await log.close();
 }

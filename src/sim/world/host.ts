@@ -28,6 +28,12 @@ export interface HostOptions {
   readonly count: (what: string) => void;
 }
 
+/** The state of a cluster, as a manager gave it out. */
+export interface Backup {
+  readonly index: number;
+  readonly chunks: readonly Uint8Array[];
+}
+
 /** A machine: its clock, disk, engine and network card, which outlive the processes on it. */
 export class Host {
   readonly name: string;
@@ -37,6 +43,8 @@ export class Host {
   isManager: boolean;
   /** The version of Ruche that is installed. */
   runs = versionOf(1);
+  /** Until it has begun to go on as the only manager: from a backup, or with the log that it has. */
+  survival: { readonly epoch: number; readonly backup: Backup | undefined } | undefined;
   /** What it joins as after it was removed. */
   joinsAs: NodeRole = 'worker';
   /** Names of the managers, as its daemon was told last. */

@@ -28,11 +28,11 @@ export class Registrar {
   }
 
   /** Soon; the machine is not calm until then. */
-  admit(host: Host): void {
+  admit(host: Host, later: Micros = 0): void {
     const { timeline } = this.#options;
     host.isJoining = true;
-    host.disturb(timeline.now + JOIN_AFTER);
-    timeline.after(JOIN_AFTER, () => this.#ask(host));
+    host.disturb(timeline.now + JOIN_AFTER + later);
+    timeline.after(JOIN_AFTER + later, () => this.#ask(host));
   }
 
   #ask(host: Host): void {

@@ -1,7 +1,7 @@
 import { AssertionFailed, type Cancel, messageOf, type Random, Refusal } from '../../base/index.ts';
-import { bootstrap, type Manager } from '../../manager/index.ts';
-import { type ClusterId, type NetworkId, type NodeId, type NodeRole, newId } from '../../model/index.ts';
-import type { Transaction, View } from '../../store/index.ts';
+import type { Manager } from '../../manager/index.ts';
+import { type NodeId, type NodeRole, newId } from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
 import type { Request } from '../plan/request.ts';
 import { hostNames, type Scenario } from '../plan/scenario.ts';
 import { type Micros, ms, type Process, pick, streamOf, Timeline, Trace } from '../virtual/index.ts';
@@ -9,7 +9,8 @@ import { Client } from '../workload/client.ts';
 import { Ledger } from '../workload/ledger.ts';
 import { changeText } from './change-text.ts';
 import { Daemon } from './daemon.ts';
-import { Host } from './host.ts';
+import { founding } from './founding.ts';
+import { type Backup, Host } from './host.ts';
 import { ManagerCalls } from './manager-calls.ts';
 import { MemberNetwork } from './member-network.ts';
 import { shortId } from './message-text.ts';
@@ -60,12 +61,17 @@ export class World {
   readonly counts = new Map<string, number>();
   readonly observers: Observer[] = [];
   failure: Failure | undefined;
+  /** The last one that was made. */
+  backup: Backup | undefined;
+  /** A survivor serves: what was seen until now may never have happened for it. */
+  onEpoch: () => void = () => undefined;
   readonly #calls: ManagerCalls;
   readonly #seams: Seams;
   readonly #daemons = new Map<Host, Daemon>();
   /** The one that leads, as far as it knows. */
   #serving: Manager | undefined;
   #servedTerm = 0;
+  #servedEpoch = 1;
   #stopWatching: Cancel = () => undefined;
   /** The state of the manager that served before. */
   #lastView: View | undefined;
@@ -204,7 +210,7 @@ export class World {
       network: this.network,
       seams: this.#seams,
       log: this.#logOf(host),
-      bootstrap: host.isManager && !this.#hasBegun ? this.#bootstrap(host) : undefined,
+      bootstrap: host.isManager && !this.#hasBegun ? founding(host, this.scenario.plan) : undefined,
       members: this.members,
       calls: this.#calls,
       onStopping: (taskId) => {
@@ -259,6 +265,7 @@ export class World {
 
   #serve(manager: Manager): void {
     const { term } = manager.leadership();
+    this.#noteEpoch(manager.view());
     // One that was cut off, or busy, may not know yet that another leads or has led.
     if (this.hasSeveralManagers && term < this.#servedTerm) return;
     if (this.#serving !== undefined && this.#serving.leadership().term >= term) return;
@@ -276,6 +283,16 @@ export class World {
     if (!this.#hasBegun) this.#join(manager);
   }
 
+  #noteEpoch(view: View): void {
+    const epoch = view.cluster()?.Internal.Epoch ?? this.#servedEpoch;
+    if (epoch === this.#servedEpoch) return;
+    this.count('branch new epoch');
+    [this.#servedEpoch, this.#servedTerm, this.#lastView] = [epoch, 0, undefined];
+    for (const host of this.hosts.values()) host.disturb(this.timeline.now);
+    this.ledger.beginAt(view);
+    this.onEpoch();
+  }
+
   #serveNoMore(manager: Manager): void {
     if (this.#serving !== manager) return;
     this.#stopWatching();
@@ -286,7 +303,11 @@ export class World {
   /** What `swarm join` will do: the nodes are known before their agents come. */
   #join(manager: Manager): void {
     this.#hasBegun = true;
-    const [, ...others] = this.hosts.values();
+    const [, ...all] = this.hosts.values();
+    const { joinWithinMs } = this.scenario.plan.cluster;
+    const others = joinWithinMs === undefined ? all : all.filter(({ isManager }) => isManager);
+    for (const [at, host] of all.slice(others.length).entries())
+      this.#registrar.admit(host, ms(((joinWithinMs ?? 0) * at) / all.length));
     manager
       .update((_view, now) => ({
         preconditions: [],
@@ -341,36 +362,6 @@ export class World {
     const isOutage = error instanceof Refusal && (error.code === 'log-disk-full' || error.code === 'log-failed');
     if (isOutage) this.#end(host, daemon, messageOf(error));
     else this.fail('daemon-starts', `${host.name}: ${messageOf(error)}`);
-  }
-
-  #bootstrap(host: Host): Transaction {
-    const { cluster } = this.scenario.plan;
-    return bootstrap({
-      ingressId: 'ingressnetworkofthecluste' as NetworkId,
-      request: {
-        Spec: {
-          Orchestration: { TaskHistoryRetentionLimit: cluster.historyLimit },
-          Raft: {
-            SnapshotInterval: cluster.snapshotEntries,
-            // Few, so that managers that were away get snapshots.
-            ...(cluster.managers === 1 ? {} : { LogEntriesForSlowFollowers: 20 }),
-          },
-          Dispatcher: { HeartbeatPeriod: cluster.heartbeatMs * 1_000_000 },
-        },
-      },
-      // An id that no other object has.
-      clusterId: 'cluster' as ClusterId,
-      nodeId: host.nodeId,
-      authority: {
-        rootCertificate: '',
-        rootKey: '',
-        workerJoinToken: '',
-        managerJoinToken: '',
-        tlsInfo: { TrustRoot: '', CertIssuerSubject: '', CertIssuerPublicKey: '' },
-      },
-      managerAddress: `${host.name}.sim:2377`,
-      nodeAddress: `${host.name}.sim`,
-    });
   }
 
   #logOf(host: Host) {
