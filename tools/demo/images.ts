@@ -12,10 +12,12 @@ const versions = {
 
 /** An archive with all images of the demo, on the Node.js that runs this. */
 export async function* demoImages(): AsyncGenerator<Buffer> {
-  const images = [
-    await pack('poule', []),
-    await pack('slip', ['HEALTHCHECK --interval=2s --retries=3 CMD ["node", "/slip/health.mjs"]']),
-  ];
+  const images = await Promise.all([
+    pack('poule', []),
+    pack('slip', [
+      'HEALTHCHECK --interval=2s --retries=3 --start-period=2s --start-interval=500ms CMD ["node", "/slip/health.mjs"]',
+    ]),
+  ]);
   yield* writeArchive(images.flat());
 }
 
