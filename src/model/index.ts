@@ -98,7 +98,7 @@ export {
   VXLAN_OPTION,
 } from './network/rules.ts';
 export { isTunnelPublicKey, type TunnelKey } from './network/tunnel-key.ts';
-export { acceptNetworkSpec, chosenSubnets, segmentsOf } from './network/validate.ts';
+export { acceptNetworkSpec, checkPossible, chosenSubnets, segmentsOf } from './network/validate.ts';
 export { type Constraint, matchesConstraints, parseConstraints } from './node/constraint.ts';
 export { genericResourceEnv, parseGenericResources } from './node/generic-resources.ts';
 export {

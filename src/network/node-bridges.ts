@@ -51,6 +51,11 @@ export class NodeBridges {
     const refusal = this.#refusals.get(taskId);
     if (refusal !== undefined) throw refusal;
     if (!Object.values(this.#leases).some(({ tasks }) => taskId in tasks)) return;
+    await this.durable();
+  }
+
+  /** Resolves when all that was given out, or taken back, is. */
+  async durable(): Promise<void> {
     const write = () => this.#write();
     this.#writing = this.#writing.then(write, write);
     await this.#writing;

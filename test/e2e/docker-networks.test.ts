@@ -177,6 +177,11 @@ describe.runIf(hasDockerd)('networks of the swarm on a Docker Engine, beside a n
     const closed = await node.docker(['run', '--rm', '--network', 'front', 'busybox', 'true']);
     expect(closed.stderr).toContain('network front not manually attachable');
     await node.dockerOk(['network', 'disconnect', 'open', 'joined']);
+    // Its questions go where they went before.
+    const inside = ['-n', '-t', await node.dockerOk(['inspect', '-f', '{{.State.Pid}}', 'joined'])];
+    const script =
+      'ip address add 192.0.2.53 dev lo; echo | socat -u - UDP:192.0.2.53:53,sp=5300; conntrack -L -p udp --sport 5300';
+    expect((await run('nsenter', [...inside, 'sh', '-ec', script])).stdout).toContain('[UNREPLIED] src=192.0.2.53');
     await node.dockerOk(['rm', '-f', 'chosen', 'joined']);
     expect(await attached()).toBe(0);
     const here = await docker('network', 'inspect', 'open', '--format', '{{range .Containers}}{{.Name}} {{end}}');

@@ -1,4 +1,5 @@
 import { isIPv4 } from 'node:net';
+import type { ContainerInspect } from '../../engine/index.ts';
 import { askedByNode, hasOwnNameServer, isLoopbackAddress } from '../../model/index.ts';
 import { machineNameServers, NAME_SERVER } from '../../network/index.ts';
 
@@ -12,14 +13,16 @@ export interface ContainerNameServers {
   readonly otherNameServers?: readonly string[];
 }
 
-/** Of a container of a Docker Engine that was made with these `--dns`, and is in these subnets of the cluster now. */
+/** Of a container of a Docker Engine that is in these subnets of the cluster now. */
 export async function containerNameServers(
-  given: readonly string[],
+  { HostConfig, Config }: Pick<ContainerInspect, 'HostConfig' | 'Config'>,
   subnets: readonly string[],
 ): Promise<ContainerNameServers> {
+  const given = HostConfig?.Dns ?? [];
   if (given.includes(NAME_SERVER))
     return { nameServers: askedByNode(given.filter((address) => address !== NAME_SERVER)) };
-  if (hasOwnNameServer(given, subnets)) return {};
+  // One that serves names itself may be among those whom the node would ask for it.
+  if (hasOwnNameServer(given, subnets) || '53/udp' in (Config.ExposedPorts ?? {})) return {};
   const servers = given.length > 0 ? given.filter(isOutside) : await ofMachine();
   return servers.length === 0 ? {} : { nameServers: servers, otherNameServers: servers };
 }

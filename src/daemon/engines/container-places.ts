@@ -185,7 +185,7 @@ export class ContainerPlaces {
       const own = Object.values(networks).filter(({ NetworkID }) => ours.has(NetworkID));
       const names = namesOf(container, own);
       const subnets = own.map(({ IPAddress, IPPrefixLen }) => `${IPAddress}/${IPPrefixLen}`);
-      const servers = await containerNameServers(container.HostConfig?.Dns ?? [], subnets);
+      const servers = await containerNameServers(container, subnets);
       if (own.length > 0 && (await this.#find({ id, names, ...servers }, container.State.Pid))) return true;
     }
     if (!this.#containers.delete(id)) return false;

@@ -8,7 +8,7 @@ const options = {
   run: notAsked,
   engine: { listContainers: notAsked },
   configNetworks: { settingsOf: () => ({}) },
-  bridges: { complete: () => new Map(), confirm: notAsked },
+  bridges: { complete: () => new Map(), confirm: notAsked, durable: notAsked },
   runDirectory: '/run/none',
   clock: new ManualClock(),
   log: { warn: () => undefined },

@@ -1,4 +1,5 @@
 import { portsOf, type TaskNetwork } from '../../agent/index.ts';
+import { messageOf } from '../../base/index.ts';
 import type { Engine } from '../../engine/index.ts';
 import { isId, type NetworkFact, type TaskId } from '../../model/index.ts';
 import { aloneTasks, DeviceLinks, type NodeBridges } from '../../network/index.ts';
@@ -10,7 +11,7 @@ import { toldNetwork } from './told-network.ts';
 export interface TaskNamespacesOptions extends Omit<OpenNetworksOptions, 'left'> {
   readonly engine: Pick<Engine, 'listContainers'>;
   readonly configNetworks: Pick<ConfigNetworks, 'settingsOf'>;
-  readonly bridges: Pick<NodeBridges, 'complete' | 'confirm'>;
+  readonly bridges: Pick<NodeBridges, 'complete' | 'confirm' | 'durable'>;
 }
 
 /** A network namespace of its own for each task, joined to the task's networks. */
@@ -60,6 +61,11 @@ export function taskNamespaces({ engine, configNetworks, bridges, ...options }: 
     know: (facts, nodeId) => {
       told = bridges.complete(facts, nodeId);
       networks.know(told, nodeId);
+      bridges
+        .durable()
+        .catch((error: unknown) =>
+          options.log.warn({ error: messageOf(error) }, 'addresses in bridges not written down'),
+        );
     },
     known: () => networks.known(),
     tunnelKeys: () => options.tunnelKeys?.told,

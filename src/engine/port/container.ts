@@ -83,6 +83,7 @@ export interface ContainerInspect {
     readonly Tty?: boolean;
     /** Seconds. */
     readonly StopTimeout?: number;
+    readonly ExposedPorts?: Readonly<Record<string, unknown>>;
     /** The check in force: the container's own fields before its image's. */
     readonly Healthcheck?: Healthcheck;
   };

@@ -12,6 +12,7 @@ test.each([
   ['::/64', 'overlaps ::/127'],
   ['fe80::/64', 'overlaps fe80::/10'],
   ['ff02::/64', 'overlaps ff00::/8'],
+  ['169.254.7.0/24', 'overlaps 169.254.0.0/16'],
 ])('no network has %s', (subnet, why) => {
   expect(() => network(subnet)).toThrow(`subnet ${subnet} ${why}`);
 });
@@ -24,7 +25,6 @@ test.each([
   '10.0.0.0/24',
   '126.0.0.0/8',
   '128.0.0.0/16',
-  '169.254.7.0/24',
   'fd00::/64',
   '2001:db8::/64',
 ])('a network may have %s', (subnet) => expect(() => network(subnet)).not.toThrow());

@@ -5,6 +5,7 @@ const special = (
   [
     ['0.0.0.0/8', 'stands for no address'],
     ['127.0.0.0/8', 'is every machine’s own loopback'],
+    ['169.254.0.0/16', 'is for single links, as those of a node to its networks'],
     ['224.0.0.0/4', 'is for multicast'],
     ['240.0.0.0/4', 'is reserved'],
     ['::/127', 'stands for no address and the loopback'],

@@ -3,8 +3,8 @@ import { canonicalNetworkSpec } from '../canonical.ts';
 import { checkDnsName } from '../names.ts';
 import { addressBits, type Cidr, cidrContains, parseCidr } from './address.ts';
 import type { NetworkSpec } from './network.ts';
-import { formatPrefix, overlaps, type Prefix, parsePrefix, sizeOf } from './prefix.ts';
-import { chosenVxlanIds, isClusterWide } from './rules.ts';
+import { formatPrefix, overlaps, type Prefix, parseAddress, parsePrefix, sizeOf } from './prefix.ts';
+import { chosenVxlanIds, isClusterWide, MTU_OPTION } from './rules.ts';
 import { specialMeaning } from './special-ranges.ts';
 
 const drivers = new Set(['overlay', 'bridge', 'macvlan', 'ipvlan', 'host', 'null']);
@@ -34,7 +34,7 @@ export function acceptNetworkSpec(
   if (sent.Ingress === true && sent.Attachable === true) throw new Refusal('ingress-attachable');
   const spec = canonicalNetworkSpec(sent, apiMinor);
   if (spec.ConfigFrom?.Network !== undefined) checkSettingsFrom(spec);
-  if (isClusterWide(spec)) checkPossible(spec);
+  if (isClusterWide(spec) || driver === 'bridge') checkPossible(spec);
   return spec;
 }
 
@@ -52,7 +52,7 @@ export function chosenSubnets(spec: NetworkSpec): readonly Prefix[] {
 }
 
 /** Refuses what Swarm accepts and then never allocates, so that tasks wait for ever and nobody is told why. On purpose. */
-function checkPossible(spec: NetworkSpec): void {
+export function checkPossible(spec: NetworkSpec): void {
   if (spec.EnableIPv4 === false && spec.EnableIPv6 !== true) never('IPv4 or IPv6 must be enabled');
   const subnets = chosenSubnets(spec);
   subnets.forEach((subnet, at) => {
@@ -70,6 +70,8 @@ function checkPossible(spec: NetworkSpec): void {
     for (const [name, address] of Object.entries(AuxiliaryAddresses))
       if (!holds(parseCidr(Subnet), addressBits(address) ?? ''))
         never(`the auxiliary address ${name}=${address} is none of subnet ${JSON.stringify(Subnet)}`);
+  for (const pool of spec.IPAM?.Config ?? []) checkWithin(pool);
+  checkMtu(spec.Options?.[MTU_OPTION], spec.EnableIPv6 === true || subnets.some(({ family }) => family === 6));
   const ids = chosenVxlanIds(spec.Options);
   const segments = segmentsOf(subnets);
   if (new Set(ids).size < ids.length) never('a VXLAN id is named twice');
@@ -79,6 +81,28 @@ function checkPossible(spec: NetworkSpec): void {
 
 /** Network and broadcast address, gateway, and one each for a service, a task and its node, with some room to replace them. */
 const LEAST_ADDRESSES = 8n;
+
+function checkWithin({ Subnet = '', IPRange = '', Gateway = '' }): void {
+  checkPool(Subnet, IPRange, Gateway);
+  const subnet = parsePrefix(Subnet);
+  if (subnet === undefined) return;
+  if ((parsePrefix(IPRange)?.length ?? subnet.length) < subnet.length)
+    never(`the range ${IPRange} is wider than subnet ${Subnet}`);
+  const gateway = parseAddress(Gateway)?.value;
+  if (gateway === subnet.base || (subnet.family === 4 && gateway === subnet.base + sizeOf(subnet) - 1n))
+    never(`the gateway ${Gateway} is the address of subnet ${Subnet} itself, or that of all in it`);
+}
+
+/** Bytes: what each family needs of a link, and what is left of the largest packet within VXLAN and a tunnel. */
+const MTUS = { least4: 68, least6: 1_280, most: 65_000 };
+
+/** A link that the kernel refuses would hold up all networks of its node. As in Docker, 0 is no choice. */
+function checkMtu(text: string | undefined, hasIpv6: boolean): void {
+  if (text === undefined || text === '0') return;
+  const least = hasIpv6 ? MTUS.least6 : MTUS.least4;
+  if (!/^\d+$/.test(text) || Number(text) < least || Number(text) > MTUS.most)
+    never(`${MTU_OPTION} is ${JSON.stringify(text)}: packets can be ${least} to ${MTUS.most} bytes large`);
+}
 
 function never(what: string): never {
   throw new Refusal('never-works', { what: `network: ${what}` });

@@ -1,4 +1,4 @@
-import type { KnownNetwork, KnownService, Spread } from './known.ts';
+import type { KnownNetwork, KnownService, LocalTask, Spread } from './known.ts';
 import { bare, familyOf, isIpv4 } from './names.ts';
 import type { RuleSet } from './rules.ts';
 import { NAME_SERVER } from './uplink.ts';
@@ -12,12 +12,23 @@ const FAMILIES = [
  * How a task reaches the services of its networks: a connection to the address of a service goes to one of its tasks, chosen in the client's own
  * namespace. Nobody stands in between, and the task sees who asks.
  */
-export function clientRules(networks: readonly KnownNetwork[], otherNameServers: readonly string[] = []): RuleSet {
-  // Its engine can't be told any more whom to ask. The node passes on to them what it does not know itself.
-  const toNames = otherNameServers.map(
-    (server) => `ip daddr ${server} meta l4proto { tcp, udp } th dport 53 dnat ip to ${NAME_SERVER}`,
-  );
+export function clientRules(networks: readonly KnownNetwork[], toNames: readonly string[] = []): RuleSet {
   return balancer(networks, [['to_services', ['type nat hook output priority -100;', ...toServices, ...toNames]]]);
+}
+
+/**
+ * For `clientRules` of a container whose engine can't be told any more whom to ask: the node answers, and passes on what it does not know.
+ * Only for what would leave through our link, so that servers which it reaches otherwise, and all once it is disconnected, are asked as before.
+ */
+export function questionRules({ addresses, otherNameServers = [] }: LocalTask): readonly string[] {
+  return addresses
+    .filter(isIpv4)
+    .flatMap((own) =>
+      otherNameServers.map(
+        (server) =>
+          `ip saddr ${bare(own)} ip daddr ${server} meta l4proto { tcp, udp } th dport 53 dnat ip to ${NAME_SERVER}`,
+      ),
+    );
 }
 
 /**

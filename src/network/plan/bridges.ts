@@ -1,5 +1,6 @@
 import { Refusal } from '../../base/index.ts';
 import {
+  checkPossible,
   formatAddress,
   formatPrefix,
   MTU_OPTION,
@@ -17,15 +18,11 @@ import {
 import { freeAddress, gatewayOf, type Pool } from './device-link.ts';
 import { ownTasks } from './knowledge.ts';
 import { NO_VXLAN } from './known.ts';
-import { bare, doOverlap, isIn, isIpv4 } from './names.ts';
+import { bare, doOverlap, isIpv4 } from './names.ts';
 import { UPLINK_MTU } from './uplink.ts';
 
 /** That of a task's link to a gateway bridge: behind those of all networks that it names. */
 const GATEWAY_INTERFACE = 99;
-/** The links between machine, sandboxes and tasks are there. */
-const LINK_LOCAL = '169.254.0.0/16';
-/** What IPv4 and a pair of links bear, bytes; IPv6 needs more. */
-const MTUS = { least: 68, least6: 1_280, most: 65_535 };
 
 /** What a node has given out in one bridge. */
 export interface BridgeLease {
@@ -75,18 +72,19 @@ export function withBridges(
   if (!networks.some((network) => isBridge(network) || hasIpv6Alone(network))) return { facts: told, leases, refusals };
   const own = ownTasks(told, surroundings.nodeId);
   const bridges = [...namedBridges(networks, own), ...gatewayBridges(networks, own)];
-  const taken = [LINK_LOCAL, ...networks.flatMap(({ Driver, Subnets }) => (Driver === undefined ? Subnets : []))];
+  const taken = networks.flatMap(({ Driver, Subnets }) => (Driver === undefined ? Subnets : []));
   const made: NetworkFact[] = [];
-  // Those first that have their subnets already.
-  const isNew = ({ network }: Bridge) => Number(before[network.Network] === undefined);
-  for (const bridge of bridges.sort((a, b) => isNew(a) - isNew(b))) {
+  const reached = surroundings.reached();
+  const kept = bridges.map((bridge) => keptLease(bridge, before, taken, reached));
+  taken.push(...reached, ...kept.flatMap((lease) => subnetsOf(lease?.pools ?? [])));
+  for (const [at, bridge] of bridges.entries()) {
     const { network, tasks } = bridge;
-    const lease = refusalOr(() => keptLease(before[network.Network], taken) ?? newLease(network, taken, surroundings));
+    const lease = kept[at] ?? refusalOr(() => newLease(network, taken, surroundings));
     if (lease instanceof Refusal) {
       for (const { ID } of tasks) refusals.set(ID, lease);
       continue;
     }
-    const given = withAddresses(lease, tasks, refusals);
+    const given = withAddresses(lease, tasks, reached, refusals);
     leases[network.Network] = given;
     taken.push(...subnetsOf(given.pools));
     made.push(...factsOf(bridge, given, told, surroundings.nodeId));
@@ -113,8 +111,13 @@ function namedBridges(networks: readonly NetworkFacts[], own: readonly TaskInNet
 /** Those who meet there share a network anyway, and it is as closed as that. Nobody has a name in it. */
 function gatewayBridges(networks: readonly NetworkFacts[], own: readonly TaskInNetwork[]): readonly Bridge[] {
   const planned = networks.filter((network) => network.Driver === undefined || isBridge(network));
-  const withIpv4 = new Set(planned.filter((network) => !hasIpv6Alone(network)).map(({ Network }) => Network));
-  const served = new Set(own.flatMap(({ ID, Network }) => (withIpv4.has(Network) ? ID : [])));
+  const withIpv4 = planned.filter((network) => !hasIpv6Alone(network));
+  const tasksIn = (some: readonly NetworkFacts[]) => {
+    const ids = new Set(some.map(({ Network }) => Network));
+    return new Set(own.flatMap(({ ID, Network }) => (ids.has(Network) ? ID : [])));
+  };
+  const served = tasksIn(withIpv4.filter(({ Internal }) => !Internal));
+  const withNames = tasksIn(withIpv4);
   const openFirst = networks
     .filter(hasIpv6Alone)
     .sort((a, b) => Number(a.Internal) - Number(b.Internal) || (a.Network < b.Network ? -1 : 1));
@@ -123,51 +126,62 @@ function gatewayBridges(networks: readonly NetworkFacts[], own: readonly TaskInN
     const Network = `4${network.Network.slice(0, -1)}` as NetworkId;
     const tasks = own
       .filter((task) => task.Network === network.Network && !served.has(task.ID))
+      .filter(({ ID }) => !network.Internal || !withNames.has(ID))
       .map((task) => ({ ...task, Network, Interface: GATEWAY_INTERFACE, IsServing: false }));
     for (const { ID } of tasks) served.add(ID);
     return tasks.length === 0 ? [] : { network: { ...network, Network }, tasks };
   });
 }
 
-/** The cluster knows nothing of these subnets: where it gives one to a network of its own, the bridge gives way. */
-function keptLease(lease: BridgeLease | undefined, taken: readonly string[]): BridgeLease | undefined {
-  return subnetsOf(lease?.pools ?? []).some((subnet) => overlapIn(taken, subnet)) ? undefined : lease;
+/**
+ * Nobody else knows these subnets. Where the cluster gives one to a network of its own the bridge gives way at once; where the machine
+ * comes to reach it, when the last task that has an address there is gone.
+ */
+function keptLease(
+  { network, tasks }: Bridge,
+  before: BridgeLeases,
+  ofCluster: readonly string[],
+  reached: readonly string[],
+): BridgeLease | undefined {
+  const lease = before[network.Network];
+  if (lease === undefined) return undefined;
+  const others = tasks.some(({ ID }) => ID in lease.tasks) ? ofCluster : [...ofCluster, ...reached];
+  return clashOf(lease.pools, others) === undefined ? lease : undefined;
 }
 
-function newLease({ Driver }: NetworkFacts, ofNetworks: readonly string[], around: BridgeSurroundings): BridgeLease {
-  const {
-    IPAM,
-    Options = {},
-    EnableIPv6,
-  }: NetworkSettings = Driver?.ConfigFrom === undefined ? (Driver ?? {}) : around.settingsOf(Driver.ConfigFrom);
-  const { [MTU_OPTION]: wantedMtu = UPLINK_MTU, ...others } = Options;
+function clashOf(pools: readonly Pool[], ranges: readonly string[]): Refusal | undefined {
+  for (const subnet of subnetsOf(pools)) {
+    const other = overlapIn(ranges, subnet);
+    if (other !== undefined) return unusable(`${subnet} overlaps ${other}, which is in use there`);
+  }
+  return undefined;
+}
+
+function newLease({ Driver }: NetworkFacts, taken: readonly string[], around: BridgeSurroundings): BridgeLease {
+  const settings: NetworkSettings =
+    Driver?.ConfigFrom === undefined ? (Driver ?? {}) : around.settingsOf(Driver.ConfigFrom);
+  checkPossible(settings);
+  const { IPAM, Options = {}, EnableIPv6 } = settings;
+  const { [MTU_OPTION]: mtu, ...others } = Options;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined) throw new Refusal('not-built-yet', { what: `the option ${unknown} of bridge networks` });
-  const taken = [...ofNetworks, ...around.reached()];
   const { true: four = [], false: six = [] } = Object.groupBy(
     (IPAM?.Config ?? []).filter(({ Subnet }) => Subnet),
     ({ Subnet = '' }) => String(isIpv4(Subnet)),
   );
   if (four.length > 1 || six.length > 1) throw unusable('a bridge has one subnet of each family');
   if (EnableIPv6 === true && six.length === 0) throw unusable('for IPv6 a bridge needs a --subnet');
-  const mtu = Number(wantedMtu);
-  if (!Number.isInteger(mtu) || mtu < (six.length > 0 ? MTUS.least6 : MTUS.least) || mtu > MTUS.most)
-    throw unusable(`packets can't be ${wantedMtu} bytes large`);
   const pools = [...(four.length > 0 ? four : [{ Subnet: freeSubnet(taken) }]), ...six].map(asKernelWrites);
-  for (const subnet of subnetsOf(pools)) {
-    const other = overlapIn(taken, subnet);
-    if (other !== undefined) throw unusable(`${subnet} overlaps ${other}, which is in use there`);
-  }
-  return { pools, mtu, tasks: {}, last: [] };
+  const clash = clashOf(pools, taken);
+  if (clash !== undefined) throw clash;
+  return { pools, mtu: Number(mtu) || UPLINK_MTU, tasks: {}, last: [] };
 }
 
 /** What the kernel refuses, or lists in other words, would hold up all networks of the node. */
 function asKernelWrites(pool: Pool): Pool {
   const [subnet, gateway] = [parsePrefix(pool.Subnet ?? ''), parseAddress(gatewayOf(pool))];
   if (subnet === undefined || gateway === undefined) throw unusable(`${pool.Subnet} is no subnet with a gateway`);
-  const [Subnet, Gateway] = [formatPrefix(subnet), formatAddress(gateway)];
-  if (!isIn(Subnet, Gateway)) throw unusable(`the gateway ${Gateway} is not in ${Subnet}`);
-  return { ...pool, Subnet, Gateway };
+  return { ...pool, Subnet: formatPrefix(subnet), Gateway: formatAddress(gateway) };
 }
 
 /** Of the range that Docker takes its bridges from. */
@@ -183,6 +197,7 @@ function freeSubnet(taken: readonly string[]): string {
 function withAddresses(
   lease: BridgeLease,
   wanting: readonly TaskInNetwork[],
+  reached: readonly string[],
   refusals: Map<TaskId, Refusal>,
 ): BridgeLease {
   const tasks: Record<TaskId, readonly string[]> = {};
@@ -195,7 +210,7 @@ function withAddresses(
     return addresses;
   };
   for (const { ID } of wanting) {
-    const addresses = lease.tasks[ID] ?? refusalOr(next);
+    const addresses = lease.tasks[ID] ?? clashOf(lease.pools, reached) ?? refusalOr(next);
     if (addresses instanceof Refusal) refusals.set(ID, addresses);
     else tasks[ID] = addresses;
   }

@@ -21,6 +21,7 @@ import type {
   PublishedPort,
   TunnelPeer,
 } from './known.ts';
+import { NO_VXLAN } from './known.ts';
 import { bare, isIpv4 } from './names.ts';
 import { TUNNEL_OVERHEAD, tunnelAddress, VXLAN6_OVERHEAD } from './tunnels.ts';
 
@@ -82,7 +83,10 @@ export function knownNetworks(facts: Iterable<NetworkFact>, self: Self, own: Own
     else of.services.push(fact);
   }
   const all = [...byNetwork.values()];
-  const nodes = all.flatMap((one) => one.nodes).filter(({ DataPathAddr }) => DataPathAddr !== '');
+  // Of overlay networks alone: a node that has none does not keep its containers from the data path.
+  const nodes = all.flatMap(({ network, nodes }) =>
+    network?.Driver === undefined && network?.VxlanID !== NO_VXLAN ? nodes : [],
+  );
   const ways = waysOfTasks(all, self);
   const networks = all.flatMap(({ network, ...rest }) =>
     // Every node is told of the network of published ports; as long as none is published there is nothing to pass on.

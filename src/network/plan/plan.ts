@@ -1,5 +1,5 @@
 import { aloneItems } from './alone.ts';
-import { clientRules, fallbackRules, hasFallback } from './balance.ts';
+import { clientRules, fallbackRules, hasFallback, questionRules } from './balance.ts';
 import { frameRules } from './frames.ts';
 import type { Item } from './items.ts';
 import { hasNetworks, type KnownNetwork, type KnownNetworks } from './known.ts';
@@ -51,13 +51,13 @@ export function planNode(known: KnownNetworks): NodePlan {
   }
   // The node passes no questions on for those in internal networks alone.
   const leaving = known.networks.flatMap(({ tasks }) => tasks.filter(({ isWayOut }) => isWayOut));
-  const otherNameServers = new Map(leaving.map((task) => [task.namespace, task.otherNameServers]));
+  const questions = new Map(leaving.map((task) => [task.namespace, questionRules(task)]));
   // Tasks of the same networks share their rules, which are made, and compared, once for all of them.
   const made = new Map<string, Item>();
   for (const [namespace, networks] of clientsOf(known)) {
-    const servers = otherNameServers.get(namespace) ?? [];
-    const key = [...networks.map(({ id }) => id), ...servers].join();
-    const rules = made.get(key) ?? tableItem(clientRules(networks, servers));
+    const toNames = questions.get(namespace) ?? [];
+    const key = [...networks.map(({ id }) => id), ...toNames].join();
+    const rules = made.get(key) ?? tableItem(clientRules(networks, toNames));
     made.set(key, rules);
     add(namespace, [rules]);
   }
