@@ -30,6 +30,10 @@ export const drainedNodesEmpty: Invariant = {
             world.fail('drained-nodes-empty', `task ${after.ID} was placed on a drained node`);
         }
       },
+      // Nobody saw what a new leader applied before it served.
+      served: (_before, view) => {
+        for (const id of since.keys()) if (view.get('node', id)?.Spec.Availability !== 'drain') since.delete(id);
+      },
       looked: (view) => {
         if (view === undefined) return;
         for (const [id, first] of since) {
