@@ -7,7 +7,7 @@ import { LabSwarm } from './harness/lab-swarm.ts';
 import { Registers } from './harness/registers.ts';
 
 /** Every trouble comes at least once; with CHAOS_SECONDS=600 they go on for as long as was promised. */
-const SECONDS = Number(process.env.CHAOS_SECONDS ?? 0);
+const SECONDS = Number(process.env.CHAOS_SECONDS ?? 60);
 const CLIENTS = 4;
 
 let swarm: LabSwarm;
@@ -65,9 +65,10 @@ const troubles: readonly Trouble[] = [
 async function trouble(random: Random): Promise<readonly string[]> {
   const end = performance.now() + SECONDS * 1_000;
   const told: string[] = [];
+  const goesOn = () => told.length < troubles.length || performance.now() < end;
   do {
     const left = [...troubles];
-    while (left.length > 0)
+    while (left.length > 0 && goesOn())
       for (const { what, lasts, begin } of left.splice(random.below(left.length), 1)) {
         told.push(what);
         const mend = await begin(random);
@@ -75,7 +76,7 @@ async function trouble(random: Random): Promise<readonly string[]> {
         await mend();
         await delay(random.below(1_000));
       }
-  } while (performance.now() < end);
+  } while (goesOn());
   return told;
 }
 
