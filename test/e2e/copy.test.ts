@@ -34,6 +34,14 @@ describe.each(engineKinds.filter((kind) => kind !== 'docker' || hasDockerd))('do
   const names = async (path: string) =>
     (await succeed('sh', ['-c', `docker -H unix://${daemon.socket} cp ${path} - | tar -t`])).split('\n').sort();
 
+  test('a file that is mounted is not replaced, by whatever way it is named', async () => {
+    await sleeps('mounts', '-v', `${at('tree/a')}:/conf/a:ro`);
+    await inside('mounts', 'ln -s conf /link');
+    for (const path of ['/conf/a', '/link/a', '/etc/hosts'])
+      expect(await fails('cp', at('tree/sub/b'), `mounts:${path}`)).toContain('device or resource busy');
+    expect(await inside('mounts', 'cat /conf/a')).toBe('one');
+  });
+
   test('files and directories go into a running container and come out again as they were', async () => {
     await sleeps('runs', '-v', '/data');
     await ok('cp', at('tree'), 'runs:/copied');

@@ -34,6 +34,10 @@ export const localEngineErrors = {
     kind: 'invalid',
     text: ({ path }) => `the name ${JSON.stringify(path)} is no UTF-8 text: copy the directory that it is in`,
   },
+  'container-path-mounted': {
+    kind: 'conflict',
+    text: ({ path }) => `${path} is mounted into the container and can't be replaced: device or resource busy`,
+  },
   'container-path-read-only': { kind: 'invalid', text: ({ what }) => `${what} is marked read-only` },
   'container-archive-outside': {
     kind: 'invalid',

@@ -9,7 +9,7 @@ import type { EngineContext } from '../context.ts';
 import { decompress } from '../images/layers/decompress.ts';
 import { type Found, follow, inside } from './held-directory.ts';
 import { pack, packAll } from './pack.ts';
-import { type ContainerRoot, openRoot } from './root.ts';
+import { type ContainerRoot, OWN_FILES, openRoot } from './root.ts';
 import { unpack } from './unpack.ts';
 
 /** A path as a client asks for it. */
@@ -112,7 +112,7 @@ export async function writePath(
       root.directory,
       found.path,
       decompress(source, () => undefined),
-      { keepsKinds, ...owner },
+      { keepsKinds, ...owner, check: await sparingMounts(root, container) },
       context.files,
     );
     context.events.emit(container.record, 'extract-to-dir');
@@ -128,6 +128,30 @@ async function find(root: ContainerRoot, { record }: Container, { path, isDirect
   const shown = Buffer.from(path, 'latin1').toString();
   if (found?.stats !== undefined) throw new Refusal('container-path-no-directory', { path: shown });
   throw new Refusal('container-path-missing', { path: shown, name: record.name });
+}
+
+/** The kernel lets whoever is outside a container's namespaces unlink its mount points, and takes the mounts away with them. */
+async function sparingMounts(
+  root: ContainerRoot,
+  container: Container,
+): Promise<(path: string, isDirectory: boolean) => void> {
+  const points: Found[] = [];
+  for (const target of [
+    ...container.record.mounts.map((mount) => mount.target),
+    ...OWN_FILES.map((name) => `/etc/${name}`),
+  ]) {
+    const found = await follow(root.directory, Buffer.from(target).toString('latin1'), true);
+    await found?.directory.close();
+    if (found?.stats !== undefined) points.push(found);
+  }
+  return (path, isDirectory) => {
+    const replaced = points.find((point) =>
+      isDirectory ? point.path === path && !point.stats?.isDirectory() : `${point.path}/`.startsWith(`${path}/`),
+    );
+    if (replaced !== undefined)
+      throw new Refusal('container-path-mounted', { path: Buffer.from(replaced.path, 'latin1').toString() });
+    refuseReadOnly(container, path);
+  };
 }
 
 /** A container that does not run has its files mounted for writing, whatever it is itself allowed. */

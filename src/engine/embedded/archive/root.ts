@@ -122,10 +122,13 @@ interface Target {
   readonly target: string;
 }
 
+/** In a container's `/etc`. */
+export const OWN_FILES = ['hosts', 'hostname', 'resolv.conf'];
+
 /** What the engine writes for each container, once it has run. */
 async function ownFiles(bundle: string): Promise<readonly Mounted[]> {
   const made: Mounted[] = [];
-  for (const name of ['hosts', 'hostname', 'resolv.conf']) {
+  for (const name of OWN_FILES) {
     const source = join(bundle, 'files', name);
     if (await isThere(source)) made.push({ kind: 'bind', source, target: `/etc/${name}` });
   }

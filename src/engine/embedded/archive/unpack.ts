@@ -1,6 +1,6 @@
 import { constants } from 'node:fs';
 import { chmod, type FileHandle, lchown, link, lutimes, mkdir, open, symlink, unlink } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import { dirname, join } from 'node:path';
 import { Refusal, Unavailable } from '../../../base/index.ts';
 import { runCommand } from '../host/command.ts';
 import type { FileWorker } from '../host/file-worker.ts';
@@ -13,6 +13,8 @@ export interface UnpackChoice {
   readonly keepsKinds: boolean;
   /** Whom all belongs to; absent: to whom the archive says. */
   readonly owner?: { readonly uid: number; readonly gid: number };
+  /** Throws for an entry that must not be put at this path, which is free of links. */
+  readonly check?: (path: string, isDirectory: boolean) => void;
 }
 
 /** Files up to this size are put in place by the file worker, a piece of work each: others would hold its other orders up. */
@@ -52,7 +54,7 @@ class Unpacking {
   #underWay: Promise<void>[] = [];
   #failure: unknown;
   /** The directory of the entry before, which most have too. */
-  #parent: { readonly path: string; readonly directory: FileHandle } | undefined;
+  #parent: { readonly path: string; readonly leadsTo?: string; readonly directory: FileHandle } | undefined;
   /** Their times change with every file that is put into them. */
   readonly #directories: TarHeader[] = [];
 
@@ -68,6 +70,7 @@ class Unpacking {
     // The directory into which all goes: it stays as it is.
     if (name === '') return;
     const directory = await this.#hold(parent);
+    this.#choice.check?.(join(this.#parent?.leadsTo ?? parent, name), header.kind === 'directory');
     if (header.kind === 'file' && header.sizeBytes <= MAX_WHOLE_BYTES && this.#choice.keepsKinds) {
       await this.#putWhole(directory, name, header, await Array.fromAsync(body()));
       return;
@@ -126,6 +129,9 @@ class Unpacking {
     const directory = await holdPath(this.#root, path);
     await this.#parent?.directory.close();
     this.#parent = { path, directory };
+    const found = await follow(this.#root, path, true);
+    await found?.directory.close();
+    if (found !== undefined) this.#parent = { path, directory, leadsTo: found.path };
     return directory;
   }
 
