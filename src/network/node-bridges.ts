@@ -3,12 +3,13 @@ import { readFile } from 'node:fs/promises';
 import { messageOf, Refusal, Unavailable } from '../base/index.ts';
 import { replaceFile } from '../files/index.ts';
 import type { NetworkFact, NodeId, TaskId } from '../model/index.ts';
-import { type BridgeLeases, type BridgeSurroundings, withBridges } from './plan/bridges.ts';
+import type { NodeNetworksOptions } from './node-networks-options.ts';
+import { type BridgeLeases, type BridgeSurroundings, displacedTasks, withBridges } from './plan/bridges.ts';
 
 // {"version":1,"leases":{NETWORK:{"pools":…,"tasks":…}}}
 const VERSION = 1;
 
-type Surroundings = Omit<BridgeSurroundings, 'nodeId'>;
+type Surroundings = Omit<BridgeSurroundings, 'nodeId'> & Pick<NodeNetworksOptions, 'log'>;
 
 /** The bridges of this node. What it gave out there stands in a file: containers are made with their addresses, and keep them over a reboot. */
 export class NodeBridges {
@@ -41,6 +42,12 @@ export class NodeBridges {
   /** What the managers told, as this node is to plan it: see `withBridges`. */
   complete(told: ReadonlyMap<string, NetworkFact>, nodeId: NodeId): ReadonlyMap<string, NetworkFact> {
     const { facts, leases, refusals } = withBridges(told, this.#leases, { ...this.#surroundings, nodeId });
+    const tasks = displacedTasks(this.#leases, { leases, refusals });
+    if (tasks.length > 0)
+      this.#surroundings.log.warn(
+        { tasks, advice: 'docker service update --force' },
+        'a bridge gave way to a network of the swarm: its tasks lost their addresses',
+      );
     this.#leases = leases;
     this.#refusals = refusals;
     return facts;

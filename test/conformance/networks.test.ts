@@ -72,6 +72,14 @@ describe('networks', () => {
     expect(body.Endpoint).toEqual({ Spec: {} });
   });
 
+  test('that are bridges keep off the subnets of overlay networks, and these off theirs', async () => {
+    const bridge = { Name: 'lan', Driver: 'bridge', Scope: 'swarm' };
+    const refusal = async (body: object) => (await ask('POST', '/networks/create', body)).body.message;
+    expect(await refusal({ ...bridge, ...subnet('10.0.0.0/24') })).toContain('ingress');
+    expect(await refusal({ ...bridge, ...subnet('172.30.0.0/24') })).toBeUndefined();
+    expect(await refusal({ Name: 'wide', Driver: 'overlay', ...subnet('172.30.0.0/16') })).toContain('lan');
+  });
+
   test('that each node has for itself take their settings there, and have no addresses of the cluster', async () => {
     const mac = { Name: 'mac', Driver: 'macvlan', Scope: 'swarm', ConfigFrom: { Network: 'config' } };
     const twice = await ask('POST', '/networks/create', { ...mac, ...subnet('192.0.2.0/24') });

@@ -78,7 +78,7 @@ function creation(view: View, id: NetworkId, Spec: NetworkSpec, now: Timestamp):
   const ingress = Spec.Ingress === true ? ingressNetwork(view) : undefined;
   if (ingress !== undefined) throw new Refusal('ingress-present', { id: ingress.ID });
   // Others are each node's own, and mean to be in its networks.
-  if (isClusterWide(Spec)) checkFree(view, Spec);
+  if (isClusterWide(Spec) || Spec.Driver === 'bridge') checkFree(view, Spec);
   const object: Network = {
     ID: id,
     Version: { Index: 0 },
@@ -102,7 +102,8 @@ function checkFree(view: View, spec: NetworkSpec): void {
   const ids = new Set(chosenVxlanIds(spec.Options));
   if (subnets.length === 0 && ids.size === 0) return;
   for (const { Spec, Allocated } of view.list('network')) {
-    const held = Allocated === undefined ? Spec : { IPAM: Allocated.IPAM, Options: Allocated.Options };
+    const held =
+      Allocated === undefined || Spec.Driver === 'bridge' ? Spec : { IPAM: Allocated.IPAM, Options: Allocated.Options };
     const taken = chosenVxlanIds(held.Options).find((id) => ids.has(id));
     if (taken !== undefined) throw new Refusal('vxlan-id-taken', { id: taken, network: Spec.Name });
     for (const { Subnet: text = '' } of held.IPAM?.Config ?? []) {
@@ -111,7 +112,8 @@ function checkFree(view: View, spec: NetworkSpec): void {
       if (clash) throw new Refusal('subnet-taken', { subnet: formatPrefix(clash), other: text, network: Spec.Name });
     }
   }
-  const blocks = subnets.length === 0 ? [] : nodeBlocks(view.list('node'));
+  // A bridge may be meant for some nodes: those that can't have it say so.
+  const blocks = subnets.length === 0 || !isClusterWide(spec) ? [] : nodeBlocks(view.list('node'));
   for (const subnet of subnets) {
     const block = blockOver(subnet, blocks);
     if (block !== undefined)

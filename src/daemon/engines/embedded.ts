@@ -61,6 +61,7 @@ export async function openEmbedded(context: EngineContext): Promise<NodeEngine> 
   const bridges = await NodeBridges.open(join(stateDirectory, 'bridges.json'), {
     settingsOf: (name) => configNetworks.settingsOf(name),
     reached,
+    log,
   });
   return {
     engine,

@@ -11,7 +11,7 @@ import {
   type ServiceId,
   type TaskId,
 } from '../../model/index.ts';
-import { type BridgeLeases, withBridges } from './bridges.ts';
+import { type BridgeLeases, displacedTasks, withBridges } from './bridges.ts';
 import { knownNetworks } from './knowledge.ts';
 import { planNode } from './plan.ts';
 
@@ -41,7 +41,13 @@ function bridged(told: readonly NetworkFact[], before: BridgeLeases = {}, reache
   const given = known.networks.flatMap(({ tasks }) =>
     tasks.flatMap(({ id, addresses }) => addresses.map((one) => `${id} ${one}`)),
   );
-  return { leases, known, given, refused: [...refusals].map(([id, { message }]) => `${id}: ${message}`) };
+  return {
+    leases,
+    known,
+    given,
+    displaced: displacedTasks(before, { leases, refusals }),
+    refused: [...refusals].map(([id, { message }]) => `${id}: ${message}`),
+  };
 }
 
 test('a bridge has a subnet that is free on its node, the tasks of that node, and no way to others', () => {
@@ -65,8 +71,12 @@ test('subnets and addresses stay, whatever comes before them; an address that ca
 
 test('a bridge gives way to a network of the cluster, and moves no other', () => {
   const told = [bridge('lan'), task('a', 'lan'), bridge('next'), task('b', 'next')];
-  const { given } = bridged([...told, network('wide', { Subnets: ['172.19.0.0/24'] })], bridged(told).leases);
+  const { given, displaced } = bridged(
+    [...told, network('wide', { Subnets: ['172.19.0.0/24'] })],
+    bridged(told).leases,
+  );
   expect(given).toEqual(['a 172.19.32.2/20', 'b 172.19.16.2/20']);
+  expect(displaced).toEqual(['a']);
 });
 
 test('one whose subnet the machine has come to reach takes no new task, and moves when it is empty', () => {

@@ -94,6 +94,16 @@ export function withBridges(
   return { facts, leases, refusals };
 }
 
+/** Those that had addresses, are still there, and have others or none now. */
+export function displacedTasks(before: BridgeLeases, { leases, refusals }: Omit<Bridged, 'facts'>): readonly string[] {
+  return Object.entries(before).flatMap(([network, { tasks }]) =>
+    Object.entries(tasks).flatMap(([task, had]) => {
+      const has = leases[network as NetworkId]?.tasks[task as TaskId];
+      return (has === undefined ? refusals.has(task as TaskId) : has.join() !== had.join()) ? task : [];
+    }),
+  );
+}
+
 function isBridge({ Driver }: NetworkFacts): boolean {
   return Driver?.Name === 'bridge';
 }
