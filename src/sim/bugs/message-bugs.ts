@@ -50,6 +50,7 @@ export const messageBugs: readonly Bug[] = [
   {
     name: 'lingering-secret',
     about: 'the secrets of a task that has ended stay on its node',
+    seed: 2,
     often: [],
     seams: () => ({ taskFiles: (files) => Object.assign(files, { empty: async () => undefined }) }),
   },

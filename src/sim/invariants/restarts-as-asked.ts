@@ -54,7 +54,8 @@ function restartedBy(changes: Commit['changes'], task: Task): Task | undefined {
     // The task of a job's new run is no restart.
     if (after.JobIteration?.Index !== task.JobIteration?.Index) continue;
     const isFollowed = isWanted(before) && !isWanted(after) && isTerminal(before.Status.State);
-    if (isFollowed && after.Internal.SpecVersion === task.Internal.SpecVersion) return before;
+    // Of two that ended in a hand-over the first is replaced, by its own policy; the other has a successor then.
+    if (isFollowed) return after.Internal.SpecVersion === task.Internal.SpecVersion ? before : undefined;
   }
   return undefined;
 }
