@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Node, Service } from '../../model/index.ts';
+import type { Network, Node, Service } from '../../model/index.ts';
 import type { Changed } from '../../store/index.ts';
 import { eventsOfCommit } from './swarm-events.ts';
 
@@ -89,4 +89,11 @@ test('times are the store time in seconds and nanoseconds', () => {
     changes: [{ table: 'service', id: 's1', after: service(1, 1, 'a') }],
   });
   expect([event?.time, event?.timeNano]).toEqual([1_700_000_000, 1_700_000_000_123_000_000n]);
+});
+
+test('a network is updated when it gets its subnets, and not by what rests in it later', () => {
+  const before = { ID: 'n1', Version: { Index: 1 }, Spec: { Name: 'front' } } as Network; // the fields that events tell of
+  const after = { ...before, Allocated: { IPAM: {} } };
+  expect(told({ table: 'network', id: 'n1', before, after })).toEqual([['network', 'update', { name: 'front' }]]);
+  expect(told({ table: 'network', id: 'n1', before: after, after: { ...after } })).toEqual([]);
 });

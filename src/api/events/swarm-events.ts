@@ -28,7 +28,8 @@ function eventOf(change: EventChange, storeTime: number): ApiEvent | undefined {
   if (subject === undefined) return undefined;
   const action = change.before === undefined ? 'create' : change.after === undefined ? 'remove' : 'update';
   const details = action === 'update' ? detailsOf(change) : {};
-  if (action === 'update' && Object.keys(details).length === 0 && !isVersionMoved(change)) return undefined;
+  const isNews = Object.keys(details).length > 0 || isVersionMoved(change) || isAllocation(change);
+  if (action === 'update' && !isNews) return undefined;
   const Attributes = { name: nameOf(change), ...details };
   return {
     Type: change.table,
@@ -42,6 +43,11 @@ function eventOf(change: EventChange, storeTime: number): ApiEvent | undefined {
 
 function isVersionMoved({ before, after }: EventChange): boolean {
   return before?.Version.Index !== after?.Version.Index;
+}
+
+/** A network gets its subnets: `inspect` shows them from now on. */
+function isAllocation(change: EventChange): boolean {
+  return change.table === 'network' && change.before?.Allocated === undefined && change.after?.Allocated !== undefined;
 }
 
 function nameOf(change: EventChange): string {
