@@ -47,6 +47,16 @@ test('a node gets the secrets of its own living tasks, once, and loses them with
   expect(await news(other)).toEqual([]);
 });
 
+test('a task that the leader rejected keeps its secrets until its agent is told to stop it', async () => {
+  const { join, store } = withSecrets(['key']);
+  const agent = await join();
+  for (const id of ['a', 'b'])
+    change(store, id, { Status: { State: 'rejected', Message: 'm', Timestamp: timestamp(0) } });
+  expect(await news(agent)).toEqual([]);
+  for (const id of ['a', 'b']) change(store, id, { DesiredState: 'shutdown' });
+  expect(await news(agent)).toEqual(['-key']);
+});
+
 test('a secret stays where a task that needs it takes the place of the last one', async () => {
   const { join, store } = withSecrets(['key']);
   const agent = await join();

@@ -54,7 +54,10 @@ export class SentPayloads {
   }
 }
 
-/** One that runs may be started again, after a reboot. */
-function mayStart({ DesiredState, Status }: AssignedTask): boolean {
-  return compareStates(DesiredState, 'complete') <= 0 && !isTerminal(Status.State);
+/**
+ * One that runs may be started again, after a reboot. `rejected` may be the leader's word, which the agent does not hear: it goes on with
+ * the task until that is told to stop.
+ */
+function mayStart({ DesiredState, Status: { State } }: AssignedTask): boolean {
+  return compareStates(DesiredState, 'complete') <= 0 && (State === 'rejected' || !isTerminal(State));
 }
