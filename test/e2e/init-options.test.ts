@@ -17,8 +17,9 @@ const onMachine = (at: number, script: string) =>
 beforeAll(async () => {
   networks = await OwnNetwork.makeWired(2);
   await onMachine(0, `ip link add data type veth peer name data netns ${networks[1]?.name}`);
+  for (const at of [0, 1]) await onMachine(at, `ip address add 203.0.113.${at + 1}/24 dev data; ip link set data up`);
   for (const [at, network] of networks.slice(0, 2).entries()) {
-    await onMachine(at, `ip address add 203.0.113.${at + 1}/24 dev data; ip link set data up`);
+    await network.untilRunning('data');
     daemons.push(await Daemon.start({ engine: 'embedded', network, configuration: { hostname: `node${at + 1}` } }));
     await importBusybox(daemon(at));
   }

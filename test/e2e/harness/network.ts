@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { succeed } from './command.ts';
+import { succeed, until } from './command.ts';
 
 /**
  * A network of its own, with nothing but loopback: for daemons that listen where people let them, on all addresses. Others on this machine
@@ -29,6 +29,7 @@ export class OwnNetwork {
     await batch(bridge, '-n', wire);
     for (const { name, host } of hosts)
       await batch(['link set lo up', `address add ${host}/24 dev eth0`, 'link set eth0 up'], '-n', name);
+    for (const host of hosts) await host.untilRunning('eth0');
     return all;
   }
 
@@ -42,6 +43,12 @@ export class OwnNetwork {
   /** What a command begins with to run in it, in the same process. */
   get entry(): readonly string[] {
     return ['nsenter', `--net=/run/netns/${this.name}`];
+  }
+
+  /** The kernel takes up to a second to find that both ends of a link are up; until then programs are not shown its addresses. */
+  async untilRunning(link: string): Promise<void> {
+    const shown = () => succeed('ip', ['-n', this.name, '-brief', 'link', 'show', link]);
+    await until(`${link} of ${this.name} runs`, async () => /^\S+\s+UP\s/.test(await shown()));
   }
 
   async dispose(): Promise<void> {
