@@ -33,8 +33,10 @@ function failuresOf(module: TestModule): string[] {
   ];
 }
 
-/** Without the lines of vitest's own code. */
-function textOf({ message, stack = '' }: SerializedError): string {
+/** With what differed, and without the lines of vitest's own code. */
+function textOf({ message, stack = '', diff }: SerializedError): string {
   const lines = stack.split('\n').filter((line) => !line.includes('/node_modules/'));
-  return [...(stack.includes(message) ? [] : [message]), ...lines].join('\n');
+  return [...(stack.includes(message) ? [] : [message]), ...lines, ...(typeof diff === 'string' ? [diff] : [])].join(
+    '\n',
+  );
 }
