@@ -88,17 +88,18 @@ test('whenever it stops on the way, its key file opens its log', async () => {
   for (let haltAt = 1; haltAt < operations; haltAt++) await lockAndCrash({ haltAt });
 });
 
-test('a manager that becomes a worker is unlocked, and locked anew when it is a manager again', async () => {
+test('a manager that becomes a worker is unlocked, keeps no key of its log, and is locked anew when it is a manager again', async () => {
   const lock = { version: 3, unlockKey };
-  const file: File = { keys: { dataKey: Buffer.alloc(32, 1), identity, lock } };
+  const file: File = { keys: { dataKey: Buffer.alloc(32, 1), olderDataKeys: [Buffer.alloc(32, 2)], identity, lock } };
   const save = async (keys: NodeKeys) => {
     file.keys = keys;
   };
   const keeper = new KeyKeeper({ keys: file.keys, save, random: new SeededRandom(1) });
   await keeper.unlock();
-  expect(file.keys).toEqual({ dataKey: Buffer.alloc(32, 1), identity });
+  const dataKey = new SeededRandom(1).bytes(32);
+  expect(file.keys).toEqual({ dataKey, identity });
   await keeper.follow(lock);
-  expect(file.keys).toMatchObject({ lock, identity: { isExposed: true }, olderDataKeys: [Buffer.alloc(32, 1)] });
+  expect(file.keys).toMatchObject({ lock, identity: { isExposed: true }, olderDataKeys: [dataKey] });
 });
 
 test('a write that failed changes nothing, and keeps nobody else from writing', async () => {

@@ -65,11 +65,14 @@ export class KeyKeeper {
     });
   }
 
-  /** For a manager that is a worker from now on: a worker starts without an unlock key. */
+  /**
+   * For a manager that is a worker from now on, and has no log any more: a worker starts without an unlock key. The keys of the log go
+   * with the lock, for they would open a copy of it, or one that was moved away.
+   */
   unlock(): Promise<void> {
     return this.#inTurn(async () => {
-      const { lock, ...keys } = this.#keys;
-      if (lock !== undefined) await this.#write(keys);
+      const { lock, ...keys } = withoutOlderKeys(this.#keys);
+      if (lock !== undefined) await this.#write({ ...keys, dataKey: this.#options.random.bytes(keys.dataKey.length) });
     });
   }
 
