@@ -5,6 +5,7 @@ import type { KnownManagers } from './known-managers.ts';
 import { ManagerPart, type ManagerPartOptions } from './manager-part.ts';
 import type { MemberContext } from './member-context.ts';
 import type { Member } from './member-file.ts';
+import { isConfirmedManager } from './own-role.ts';
 import { resignElsewhere } from './resign.ts';
 import { awaited } from './start-retry.ts';
 
@@ -15,7 +16,7 @@ const DISMISSAL_MS = 3_000;
 
 /**
  * What a manager may be behind, ms, that tells a node to be a worker: where the node's own state says otherwise it waits for so long for
- * another word. A log that others count on must not be deleted for what was true before.
+ * another word, and then asks the leader. A log that others count on must not be deleted for what was true before.
  */
 const DOUBT_MS = 6_000;
 
@@ -40,6 +41,8 @@ export class RoleFollower {
   #toldAt: Instant = Number.NEGATIVE_INFINITY;
   /** When the managers went on without this one. */
   #dismissedAt: Instant = Number.NEGATIVE_INFINITY;
+  /** Its own part has heard that they did. */
+  #isRemoved = false;
   #isLogLost = false;
   #isNoteDue = false;
   #isDismissing = false;
@@ -120,11 +123,8 @@ export class RoleFollower {
     const { clock, log } = context;
     try {
       if (this.#isEpochOver() || this.#isDismissing) await this.#dismiss();
-      if (this.#toldRole === 'worker') {
-        const doubtMs = this.#isManagerByItsState() ? this.#toldAt + DOUBT_MS - clock.now() : 0;
-        if (doubtMs > 0) this.#followLater(doubtMs);
-        else await this.#dismiss();
-      } else if (this.#isLogLost) {
+      if (this.#toldRole === 'worker') await this.#becomeWorker();
+      else if (this.#isLogLost) {
         await resignElsewhere(peers, known.others, context);
         this.#followLater(PROMOTION_RETRY_MS);
       } else if (this.#part === undefined && identity.facts.role === 'manager') {
@@ -136,6 +136,23 @@ export class RoleFollower {
       log.error({ role: this.#toldRole, error: messageOf(error) }, 'role not taken up');
       this.#followLater(PROMOTION_RETRY_MS);
     }
+  }
+
+  /** Unless the word is that of a manager who is behind. */
+  async #becomeWorker(): Promise<void> {
+    const { clock } = this.#options.context;
+    const isInDoubt = !this.#isRemoved && this.#roleByItsState() === 'manager';
+    const doubtMs = isInDoubt ? this.#toldAt + DOUBT_MS - clock.now() : 0;
+    if (doubtMs > 0) this.#followLater(doubtMs);
+    else if (await this.#isCountedOn()) this.#followLater(DOUBT_MS);
+    else if (this.#toldRole === 'worker') await this.#dismiss();
+  }
+
+  /** Asks the other managers, where its own part does not know that they went on without it. */
+  async #isCountedOn(): Promise<boolean> {
+    const { context, member } = this.#options;
+    if (this.#part === undefined || this.#isRemoved || this.#roleByItsState() === 'worker') return false;
+    return await isConfirmedManager(this.#part.manager, member().nodeId, context.clock);
   }
 
   /** Never where its own state has come that far, whatever the member file says. */
@@ -160,9 +177,10 @@ export class RoleFollower {
     });
   }
 
-  #isManagerByItsState(): boolean {
-    const node = this.#part?.manager.view().get('node', this.#options.member().nodeId);
-    return this.#part?.isCurrent === true && node?.Internal.Role === 'manager';
+  /** None where that is one of long ago. */
+  #roleByItsState(): NodeRole | undefined {
+    if (this.#part?.isCurrent !== true) return undefined;
+    return this.#part.manager.view().get('node', this.#options.member().nodeId)?.Internal.Role ?? 'worker';
   }
 
   #followLater(delayMs: number): void {
@@ -183,6 +201,7 @@ export class RoleFollower {
   async #startPart(first?: Transaction): Promise<void> {
     const { context, member, known, identity, onCurrent } = this.#options;
     const { fingerprint } = identity.facts;
+    this.#isRemoved = false;
     this.#part = await ManagerPart.start(context, {
       ...this.#options,
       member: member(),
@@ -191,7 +210,7 @@ export class RoleFollower {
       onRemoved: () => {
         this.#dismissedAt = context.clock.now();
         this.#toldRole = 'worker';
-        this.#toldAt = Number.NEGATIVE_INFINITY;
+        this.#isRemoved = true;
         this.follow();
       },
       onCurrent: () => {
@@ -221,7 +240,7 @@ export class RoleFollower {
     onDismissed();
   }
 
-  /** In this order: a worker's keys stand on its disk in clear, and would open the log. */
+  /** In this order: with the lock go the keys of the log. */
   async #forgetLog(): Promise<void> {
     await this.#options.directory.removeLog();
     await this.#options.identity.unlock();
