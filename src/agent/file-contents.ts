@@ -16,6 +16,10 @@ export interface FilesPlan {
   readonly environment: readonly string[];
 }
 
+/** What the templates of one task may read together, each time counted: all else waits meanwhile, 1 ms for a megabyte. */
+const MAX_READ_BYTES = 16 * 1024 * 1024;
+const READS_TOO_MUCH = `the task's templates read more than ${MAX_READ_BYTES / 2 ** 20} MiB together`;
+
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /**
@@ -24,19 +28,28 @@ const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
  */
 export function fileContents(plan: FilesPlan, payloadFor: (file: PayloadFile) => Payload): readonly TaskFile[] {
   const held = plan.files.map((file) => ({ ...file, payload: payloadFor(file) }));
+  const budget = { bytesLeft: MAX_READ_BYTES };
   return held.map((file) => {
     const { payload, uid, gid, mode } = file;
-    return { bytes: payload.IsTemplate ? expanded(file, held, plan) : bytesOf(payload), uid, gid, mode };
+    return { bytes: payload.IsTemplate ? expanded(file, held, plan, budget) : bytesOf(payload), uid, gid, mode };
   });
 }
 
 type HeldFile = PayloadFile & { readonly payload: Payload };
 
-function expanded(file: HeldFile, held: readonly HeldFile[], { context, environment }: FilesPlan): Uint8Array {
+function expanded(
+  file: HeldFile,
+  held: readonly HeldFile[],
+  { context, environment }: FilesPlan,
+  budget: { bytesLeft: number },
+): Uint8Array {
   let hasReadSecret = false;
   const textOf = ({ kind, payload }: HeldFile) => {
     hasReadSecret ||= kind === 'secret';
-    return utf8.decode(bytesOf(payload));
+    const bytes = bytesOf(payload);
+    budget.bytesLeft -= bytes.length;
+    if (budget.bytesLeft < 0) throw new Error(READS_TOO_MUCH);
+    return utf8.decode(bytes);
   };
   const reader = (kind: PayloadKind) => (target: string) => {
     const found = held.find((one) => one.kind === kind && one.target === target);
@@ -54,7 +67,7 @@ function expanded(file: HeldFile, held: readonly HeldFile[], { context, environm
     throw new Refusal('payload-not-expanded', {
       kind: file.kind,
       name: file.name,
-      reason: hasReadSecret ? placeOf(message) : message,
+      reason: budget.bytesLeft < 0 ? READS_TOO_MUCH : hasReadSecret ? placeOf(message) : message,
     });
   }
 }

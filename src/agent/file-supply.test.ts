@@ -71,6 +71,10 @@ test.each([
   ],
   [[payload('s', 'a\n{{sesame}}', true), config], /^failed to expand templated secret key.2: its line 2 is wrong$/],
   [[payload('s', '\xff', true), config], /secret key.2: it is no UTF-8/],
+  [
+    [payload('s', 'a'.repeat(500_000)), payload('c', '{{if secret "key"}}{{end}}'.repeat(40), true)],
+    /config site: the task's templates read more than 16 MiB together$/,
+  ],
 ])('a task whose files can not be made is rejected, and says why (%#)', async (payloads, reason) => {
   const world = await worldOf(payloads);
   expect(world.manager.statusOf('t')).toMatchObject({ State: 'rejected', Err: expect.stringMatching(reason) });

@@ -13,6 +13,8 @@ const WHOLE = 'whole';
 
 /** As statfs(2) calls tmpfs and ramfs. */
 const inMemory: ReadonlySet<number> = new Set([0x0102_1994, 0x8584_58f6]);
+/** Of the machine's memory, for the files of all tasks: they count against no task's limit. */
+const MEMORY_SHARE = '10%';
 const MOUNT_TIMEOUT_MS = 20_000;
 
 const run = (program: string, ...args: string[]) => promisify(execFile)(program, args, { timeout: MOUNT_TIMEOUT_MS });
@@ -102,7 +104,7 @@ export class TmpfsFiles implements TaskFiles {
     // A mount would hide the files of the others.
     if ((this.#tasks.size > 1 || (await isMountPoint(directory))) && (await isInMemory(directory))) return;
     try {
-      await run('mount', '-t', 'tmpfs', '-o', 'mode=0700,nosuid,nodev', 'tmpfs', directory);
+      await run('mount', '-t', 'tmpfs', '-o', `mode=0700,nosuid,nodev,size=${MEMORY_SHARE}`, 'tmpfs', directory);
     } catch (cause) {
       if (await isInMemory(directory)) return;
       throw new Refusal('payloads-no-memory', {
