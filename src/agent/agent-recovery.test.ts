@@ -134,6 +134,26 @@ describe('reboot', () => {
     expect(world.engine.containers().map(({ name }) => name)).toEqual(['web.1.t1']);
   });
 
+  test('a container that ends at once when it is started again has failed, and is started no more', async () => {
+    const behaviour: { exitAfterMs?: number; exitCode: number } = { exitCode: 3 };
+    const world = new AgentWorld({ behave: () => behaviour });
+    world.manager.assign(complete(1, [task('t1')]));
+    await world.start();
+    await world.pass(3000);
+    world.manager.goDown();
+    behaviour.exitAfterMs = 0;
+    await world.reboot();
+    await world.pass(20_000);
+    world.manager.isUp = true;
+    await world.pass(20_000);
+    expect(world.count('start')).toBe(2);
+    expect(world.manager.statusOf('t1')).toMatchObject({
+      State: 'failed',
+      Message: 'started again after the machine restarted',
+      Err: 'task: non-zero exit (3)',
+    });
+  });
+
   test('without a manager the tasks are started again, and go on when one comes', async () => {
     const world = await worldWith(['t1']);
     await world.pass(3000);
@@ -221,15 +241,39 @@ describe('the engine', () => {
   });
 });
 
-test('a task that a restored cluster places once more, with another address, gets another container', async () => {
+describe('a task that a restored cluster places once more, with another address', () => {
   const at = (address: string) => [
     { ...task('t'), NetworksAttachments: [{ Network: 'net' as NetworkId, Addresses: [address] }] },
   ];
-  const world = new AgentWorld();
-  world.manager.assign(complete(9, at('10.0.1.5/24')));
-  await world.start();
-  await world.pass(1_000);
-  world.manager.assign({ ...complete(3, at('10.0.1.6/24')), fence: { epoch: 2, term: 1, index: 3 } });
-  await world.pass(15_000);
-  expect([world.count('create'), world.running().length, world.manager.stateOf('t')]).toEqual([2, 1, 'running']);
+  const restored = { ...complete(3, at('10.0.1.6/24')), fence: { epoch: 2, term: 1, index: 3 } };
+  const outcome = (world: AgentWorld) => [world.count('create'), world.running().length, world.manager.stateOf('t')];
+
+  async function running(): Promise<AgentWorld> {
+    const world = new AgentWorld();
+    world.manager.assign(complete(9, at('10.0.1.5/24')));
+    await world.start();
+    await world.pass(1_000);
+    return world;
+  }
+
+  test('gets another container, which the next process keeps', async () => {
+    const world = await running();
+    world.manager.assign(restored);
+    await world.pass(15_000);
+    expect(outcome(world)).toEqual([2, 1, 'running']);
+    await world.restart();
+    await world.pass(15_000);
+    expect(outcome(world)).toEqual([2, 1, 'running']);
+  });
+
+  test('gets it also where the daemon ends before the old one is gone', async () => {
+    const world = await running();
+    world.engine.setAvailability('down');
+    world.manager.assign(restored);
+    await world.pass(3_000);
+    await world.restart();
+    world.engine.setAvailability('up');
+    await world.pass(60_000);
+    expect(outcome(world)).toEqual([2, 1, 'running']);
+  });
 });

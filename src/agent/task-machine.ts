@@ -167,6 +167,8 @@ function takeDone(
     step: undefined,
     container: known,
     hasImage: machine.hasImage || kind === 'pull',
+    // Started again after a reboot: an end from now on is its own, however soon it comes.
+    ...(kind === 'start' && { alone: undefined, diedWithMachine: false }),
     failures: 0,
     retryAt: undefined,
     note: undefined,

@@ -14,6 +14,7 @@ import { UNHEALTHY, unjudged, WAITS_FOR_HEALTH } from './task-health.ts';
 
 /** Shown instead of Swarm's message where a reboot is the reason. By it the next process of this boot knows why a task's container has ended. */
 export const MACHINE_RESTARTED = 'the machine restarted';
+const STARTED_AGAIN = 'started again after the machine restarted';
 
 /** Whether the task should live: assigned, and desired no later than complete. */
 export function isWanted({ isRemoved, desired }: TaskMachine): boolean {
@@ -119,7 +120,7 @@ function observeRunning(machine: TaskMachine, container: ContainerFacts, now: In
       status: { ...machine.status, Timestamp: timestamp(now), IsFailing: true },
     };
   if (machine.alone?.phase !== 'starting' && machine.status.Message !== MACHINE_RESTARTED) return undefined;
-  const again = to(machine, 'running', { message: 'started again after the machine restarted', at: now });
+  const again = to(machine, 'running', { message: STARTED_AGAIN, at: now });
   return { ...again, alone: undefined, diedWithMachine: false };
 }
 
@@ -128,7 +129,8 @@ function observeEnd(machine: TaskMachine, now: Instant): TaskMachine | undefined
   if (machine.alone !== undefined && status.Message !== MACHINE_RESTARTED)
     return { ...machine, status: { ...status, Message: MACHINE_RESTARTED } };
   if (machine.alone !== undefined || container?.phase === 'created') return undefined;
-  const message = machine.diedWithMachine ? MACHINE_RESTARTED : status.Message;
+  const last = status.Message === MACHINE_RESTARTED ? STARTED_AGAIN : status.Message;
+  const message = machine.diedWithMachine ? MACHINE_RESTARTED : last;
   if (container === undefined) {
     const error = machine.stopCause ?? `No such container: ${status.ContainerStatus?.ContainerID ?? 'of this task'}`;
     return to(machine, 'failed', { message, error, at: now });

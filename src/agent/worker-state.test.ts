@@ -14,7 +14,7 @@ test('a template that came before its tasks is in the file when they are, though
     nodeId: 'node1' as NodeId,
     bootId: () => 'boot',
     held,
-    statusOf: () => undefined,
+    entryOf: () => undefined,
     isPending: () => false,
   });
   const later = { ...template(), SpecVersion: 7 };

@@ -1,14 +1,16 @@
-import type { NetworkFact, NodeId, TaskId, TaskStatus, TaskTemplate } from '../model/index.ts';
+import type { NetworkFact, NodeId, TaskId, TaskTemplate } from '../model/index.ts';
 import type { HeldAssignments } from './held-assignments.ts';
+import { isPlacedAnew } from './reconcile.ts';
 import type { AgentRecord, StateHead, TaskRecord } from './state.ts';
 import type { StateSource } from './state-marks.ts';
+import type { TaskEntry } from './task-entry.ts';
 
 export interface WorkerStateOptions {
   readonly nodeId: NodeId;
   /** The boot whose ends are all known. */
   readonly bootId: () => string;
   readonly held: HeldAssignments;
-  readonly statusOf: (taskId: TaskId) => TaskStatus | undefined;
+  readonly entryOf: (taskId: TaskId) => TaskEntry | undefined;
   /** No manager has confirmed the task's status yet. */
   readonly isPending: (taskId: TaskId) => boolean;
 }
@@ -27,11 +29,16 @@ export class WorkerState implements StateSource {
   }
 
   task(id: TaskId): TaskRecord | undefined {
-    const { held, statusOf, isPending } = this.#options;
-    const assigned = held.tasks.get(id);
-    if (assigned === undefined) return undefined;
-    const status = statusOf(id);
-    return { assigned, ...(status === undefined ? {} : { status }), isAcknowledged: !isPending(id) };
+    const { held, entryOf, isPending } = this.#options;
+    const told = held.tasks.get(id);
+    if (told === undefined) return undefined;
+    const isAcknowledged = !isPending(id);
+    const entry = entryOf(id);
+    if (entry === undefined) return { assigned: told, isAcknowledged };
+    const { task, machine } = entry;
+    // Until the container of its former place is gone: the next process has to find the difference, too.
+    const assigned = machine.isRemoved && isPlacedAnew(task, told) ? task : told;
+    return { assigned, status: machine.status, isAcknowledged };
   }
 
   template(key: string): TaskTemplate | undefined {

@@ -1,13 +1,6 @@
-import { AssertionFailed, type Cancel, type Clock, messageOf, Refusal, Unavailable } from '../base/index.ts';
+import { AssertionFailed, type Clock, messageOf, Refusal, Unavailable } from '../base/index.ts';
 import type { ContainerEvent, ContainerInspect } from '../engine/index.ts';
-import {
-  type ContainerId,
-  compareStates,
-  isTerminal,
-  type NodeId,
-  type TaskId,
-  type TaskTemplate,
-} from '../model/index.ts';
+import { type ContainerId, compareStates, isTerminal, type NodeId, type TaskId } from '../model/index.ts';
 import type { AssignedTask, Assignments, Fence } from '../rpc/index.ts';
 import { Durability } from './durability.ts';
 import { HeldAssignments } from './held-assignments.ts';
@@ -22,6 +15,7 @@ import type { StateMarks, StateSource } from './state-marks.ts';
 import { StatusReports } from './status-reports.ts';
 import type { StepRunner, StepSubject } from './step-runner.ts';
 import { StopGroup } from './stop-group.ts';
+import type { TaskEntry } from './task-entry.ts';
 import type { StepKind, TaskEffect, TaskEvent, TaskMachine } from './task-events.ts';
 import { containerFacts } from './task-facts.ts';
 import { advance, newTask, nextDeadline } from './task-machine.ts';
@@ -49,19 +43,6 @@ export interface WorkerOptions {
   readonly relist: (reason: string) => void;
 }
 
-/** A task's machine and what belongs to it in this process. */
-interface Entry {
-  readonly task: AssignedTask;
-  /** Known from an earlier process, which may have told more of it than it had written. */
-  readonly isRestored: boolean;
-  /** Kept here too: the managers withdraw it before a removed task has stopped by it. */
-  template: TaskTemplate | undefined;
-  machine: TaskMachine;
-  /** Gives up the step under way. */
-  giveUp: AbortController | undefined;
-  cancelAlarm: Cancel | undefined;
-}
-
 /**
  * The tasks of this node: one machine each, driven by assignments, by the engine's events and by time. The agent's own status is
  * canonical; an ended task's status is durable before a manager hears of it.
@@ -70,7 +51,7 @@ export class Worker {
   readonly #options: WorkerOptions;
   readonly #reports: StatusReports;
   readonly #durability: Durability;
-  readonly #entries = new Map<TaskId, Entry>();
+  readonly #entries = new Map<TaskId, TaskEntry>();
   readonly #stopping = new StopGroup();
   readonly #containers: KnownContainers;
   readonly #remains: TaskRemains;
@@ -102,7 +83,7 @@ export class Worker {
       // Until the engine was listed, containers that died with an earlier boot are not reported yet.
       bootId: () => (this.#containers.isListed ? options.bootId : this.#bootOfState),
       held: this.#held,
-      statusOf: (id) => this.#entries.get(id)?.machine.status,
+      entryOf: (id) => this.#entries.get(id),
       isPending: (id) => this.#reports.isPending(id),
     });
   }
@@ -274,7 +255,7 @@ export class Worker {
     const template = this.#held.templateOf(task);
     const policy = taskPolicy(task, template, this.#options.runner.hasBalancers);
     const machine = newTask({ desired: task.DesiredState, status: task.Status, policy });
-    const entry: Entry = { task, isRestored, template, machine, giveUp: undefined, cancelAlarm: undefined };
+    const entry: TaskEntry = { task, isRestored, template, machine, giveUp: undefined, cancelAlarm: undefined };
     if (isTerminal(task.Status.State)) this.#remains.endedBefore(task.ID);
     this.#entries.set(task.ID, entry);
     if (this.#containers.isListed) this.#tellListed(entry, false);
@@ -288,7 +269,7 @@ export class Worker {
     if (entry !== undefined && !entry.machine.isRemoved) this.#tell(entry, { kind: 'unassigned' });
   }
 
-  #tellListed(entry: Entry, isAfterReboot: boolean): void {
+  #tellListed(entry: TaskEntry, isAfterReboot: boolean): void {
     const found = this.#containers.of(entry.task.ID);
     const known = entry.machine.container;
     const container = found === undefined ? known : containerFacts(found);
@@ -298,7 +279,7 @@ export class Worker {
     if (this.#isManagerReached) this.#tell(entry, { kind: 'managerReached' });
   }
 
-  #tell(entry: Entry, event: TaskEvent): void {
+  #tell(entry: TaskEntry, event: TaskEvent): void {
     if (this.#stopping.isStopped) return;
     const before = entry.machine;
     const { machine, effects } = advance(before, event, this.#options.clock.now());
@@ -312,7 +293,7 @@ export class Worker {
     this.#setAlarm(entry);
   }
 
-  #perform(entry: Entry, effect: TaskEffect): void {
+  #perform(entry: TaskEntry, effect: TaskEffect): void {
     switch (effect.kind) {
       case 'run':
         this.#run(entry, effect.step, effect.token);
@@ -332,7 +313,7 @@ export class Worker {
     }
   }
 
-  #run(entry: Entry, step: StepKind, token: number): void {
+  #run(entry: TaskEntry, step: StepKind, token: number): void {
     const { log, runner } = this.#options;
     const giveUp = new AbortController();
     entry.giveUp = giveUp;
@@ -355,18 +336,22 @@ export class Worker {
     );
   }
 
-  #forget(entry: Entry): void {
+  #forget(entry: TaskEntry): void {
     const { ID } = entry.task;
     entry.cancelAlarm?.();
     this.#entries.delete(ID);
     this.#containers.forget(ID);
     this.#remains.gone(ID);
     const again = this.#held.tasks.get(ID);
-    if (again !== undefined) this.#begin(again);
+    if (again !== undefined) {
+      this.#options.marks.markTask(ID);
+      this.#durability.begin();
+      this.#begin(again);
+    }
     if (this.#entries.size === 0) this.#whenEmpty?.();
   }
 
-  #setAlarm(entry: Entry): void {
+  #setAlarm(entry: TaskEntry): void {
     entry.cancelAlarm?.();
     entry.cancelAlarm = undefined;
     const due = nextDeadline(entry.machine);
