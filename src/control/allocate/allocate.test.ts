@@ -24,6 +24,15 @@ const addressesOf = (tasks: readonly Task[]) =>
   tasks.flatMap(({ NetworksAttachments = [] }) => NetworksAttachments.flatMap(({ Addresses }) => Addresses));
 
 describe('networks', () => {
+  test('get no subnet that a bridge was given', () => {
+    const world = new World();
+    world.createNetwork({ Name: 'lan', Driver: 'bridge', ...subnet('10.0.0.0/24') });
+    world.settle();
+    const { ID } = world.createNetwork({ Name: 'app' });
+    world.settle();
+    expect(world.network(ID).Allocated?.IPAM.Config?.[0]?.Subnet).toBe('10.0.1.0/24');
+  });
+
   test('get subnets from the pool, gateways and VXLAN ids, in order', () => {
     const world = new World();
     const [a, b, c] = [

@@ -90,7 +90,9 @@ export class NetworkBooks {
   }
 }
 
-function holdingOf({ Allocated }: Network): Holding {
-  const subnets = (Allocated?.IPAM.Config ?? []).flatMap(({ Subnet = '' }) => parsePrefix(Subnet) ?? []);
+/** A bridge has its subnets on each node for itself, where no network of the cluster could have the same. */
+function holdingOf({ Spec, Allocated }: Network): Holding {
+  const { IPAM } = Spec.Driver === 'bridge' ? Spec : (Allocated ?? {});
+  const subnets = (IPAM?.Config ?? []).flatMap(({ Subnet = '' }) => parsePrefix(Subnet) ?? []);
   return { subnets, vxlanIds: chosenVxlanIds(Allocated?.Options) };
 }
