@@ -45,16 +45,17 @@ export function registerBackup(program: Command): void {
       'where nodes reach this manager: an address or interface, with a port if need be',
     )
     .option('--listen-addr <address>', 'where it listens', '0.0.0.0:2377')
+    .option('--force', 'also where other managers of the swarm still run: they give up what they know', false)
     .option(passphraseFile, 'what it was sealed with, or the unlock key; - is the standard input')
     .action(async (file: string, options: KeyOption & RestoreFlags) => {
-      const { config, state, advertiseAddr = '', listenAddr } = options;
+      const { config, state, advertiseAddr = '', listenAddr, force: isForced } = options;
       const configuration = await readConfiguration(
         config,
         state === undefined ? {} : { stateDirectory: { flag: '--state', value: state } },
       );
       const addresses = { ListenAddr: listenAddr, AdvertiseAddr: advertiseAddr };
       const passphrase = await passphraseOf(options);
-      const content = await restoreHere({ file, passphrase, configuration, version, addresses });
+      const content = await restoreHere({ file, passphrase, configuration, version, addresses, isForced });
       process.stdout.write(`Restored: ${contentText(content)}. Start the daemon now.\n`);
     });
 }
@@ -64,6 +65,7 @@ interface RestoreFlags {
   readonly state?: string;
   readonly advertiseAddr?: string;
   readonly listenAddr: string;
+  readonly force: boolean;
 }
 
 async function passphraseOf({ passphraseFile: file }: KeyOption): Promise<string> {

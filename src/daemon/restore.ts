@@ -9,6 +9,8 @@ export interface RestoreRequest {
   readonly file: string;
   readonly passphrase: string;
   readonly configuration: Configuration;
+  /** Also in the place of a manager whose fellows still run. */
+  readonly isForced: boolean;
   /** That runs. */
   readonly version: string;
   /** As `docker swarm init` takes them. */

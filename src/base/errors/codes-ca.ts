@@ -30,6 +30,11 @@ export const caErrors = {
       'the backup does not open: it was sealed with another passphrase or unlock key, or its beginning was changed',
   },
   'backup-damaged': { kind: 'invalid', text: ({ reason }) => `the backup is damaged: ${reason}` },
+  'backup-managers-live': {
+    kind: 'conflict',
+    text: ({ addresses }) =>
+      `other managers of this swarm still run (${addresses}), and would give up all that they know for this backup. To replace one manager, join this machine with "docker swarm join"; where they have lost their majority, use "docker swarm init --force-new-cluster" on one of them. To go back to the backup all the same, add --force`,
+  },
   'backup-without-key': {
     kind: 'invalid',
     text: () =>

@@ -20,6 +20,7 @@ import { DATA_KEY_BYTES, openLog, openNodeDisk } from '../../wal/index.ts';
 import type { Configuration } from '../configuration.ts';
 import { lockState } from '../state-lock.ts';
 import { machineInterfaces } from './interfaces.ts';
+import { livingManagers } from './living-managers.ts';
 import { type Member, writeMember } from './member-file.ts';
 import { interfaceOf } from './moved-member.ts';
 import { rucheVersion } from './node-description.ts';
@@ -63,6 +64,8 @@ export interface RestoreOptions {
   readonly place: Pick<Member, 'advertiseHost' | 'advertisePort' | 'listenHost' | 'listenPort'>;
   readonly wall: Pick<Clock, 'now'>;
   readonly random: Random;
+  /** Also in the place of a manager whose fellows still run. */
+  readonly isForced: boolean;
   /** That runs. */
   readonly version: string;
 }
@@ -105,6 +108,7 @@ async function writeState(directory: SwarmDirectory, store: Store, options: Rest
   if (refusal !== undefined) throw refusal;
   const managerAddress = withPort(place.advertiseHost, place.advertisePort);
   const former = [...store.list('node')].find(({ ManagerStatus }) => ManagerStatus?.Addr === managerAddress);
+  if (former !== undefined && !options.isForced) await refuseBesideOthers(store, former.ID);
   const nodeId = former?.ID ?? (newId(random) as NodeId); // a new id is of the kind that it is made for
   const identity = await issueNodeCertificate(
     issuerOf(cluster),
@@ -140,6 +144,12 @@ async function writeState(directory: SwarmDirectory, store: Store, options: Rest
     epoch: epochAfter(cluster.Internal.Epoch, wall.now()),
     managers: [],
   });
+}
+
+/** They would come to this manager, learn of its epoch and give up their logs: all that was written since the backup would be gone. */
+async function refuseBesideOthers(store: Store, own: NodeId): Promise<void> {
+  const living = await livingManagers([...store.list('node')].filter(({ ID }) => ID !== own));
+  if (living.length > 0) throw new Refusal('backup-managers-live', { addresses: living.join(', ') });
 }
 
 async function writeLog(directory: SwarmDirectory, store: Store, dataKey: Uint8Array, random: Random): Promise<void> {
