@@ -78,7 +78,7 @@ function check(world: World, view: View, { predecessor, task, spec, storeTime, r
   const waits = startAt - predecessor.Internal.AppliedAt;
   if (waits < delayMs) fail(`is restarted ${waits} ms after its end, not ${delayMs}`);
   // Stopped in a time that a restore undid: in a global service only what ended by itself counts.
-  if (task.Slot === 0 && predecessor.Status.State === 'shutdown') return;
+  if (task.Slot === 0 && predecessor.Status.State === 'shutdown' && view.cluster()?.Internal.Epoch !== 1) return;
   const key = `${placeText(view, task)} ${task.Internal.SpecVersion} ${spec}`;
   const count = (restarts.get(key) ?? 0) + 1;
   restarts.set(key, count);
