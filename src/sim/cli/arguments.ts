@@ -17,6 +17,7 @@ export interface Arguments {
   /** Where `npm run soak` keeps its progress; absent for `npm run sim`. */
   readonly soak: string | undefined;
   readonly json: boolean;
+  readonly help: boolean;
   /** Threads that play; one for each processor unless given. */
   readonly threads: number | undefined;
 }
@@ -47,6 +48,7 @@ export function parseArguments(given: readonly string[]): Arguments {
       bug: { type: 'string', multiple: true, default: [] },
       'require-coverage': { type: 'boolean', default: false },
       json: { type: 'boolean', default: false },
+      help: { type: 'boolean', short: 'h', default: false },
       threads: { type: 'string' },
       soak: { type: 'boolean', default: false },
       progress: { type: 'string', default: 'soak-progress.json' },
@@ -71,6 +73,7 @@ export function parseArguments(given: readonly string[]): Arguments {
     requireCoverage: values['require-coverage'],
     soak: values.soak ? values.progress : undefined,
     json: values.json,
+    help: values.help,
     threads: values.threads === undefined ? undefined : threadsOf(values.threads),
   };
 }
@@ -78,7 +81,9 @@ export function parseArguments(given: readonly string[]): Arguments {
 function seedsOf(text: string | undefined, isSoak: boolean): readonly [number, number] {
   if (text === undefined) return [1, isSoak ? DEFAULT_SOAK_SEEDS : DEFAULT_SEEDS];
   const [first = '', last] = text.split('-');
-  return last === undefined ? [1, number(first)] : [number(first), number(last)];
+  const [from, to] = last === undefined ? [1, number(first)] : [number(first), number(last)];
+  if (from > to) throw new Error(`--seeds ${text} names no seed`);
+  return [from, to];
 }
 
 function number(text: string): number {

@@ -25,6 +25,11 @@ export function drawFaults(plan: Plan, hosts: Hosts, seed: number): ScenarioEven
   });
 }
 
+/** Throws an `Error` that names a family whose faults can't be drawn. */
+export function checkFaults({ faults }: Plan): void {
+  for (const family of faults) drawFault(family, { managers: [], workers: [] }, streamOf(0, 'check'));
+}
+
 function nextAt(afterMs: number, { everyMs }: FaultFamily, random: Random): number {
   return afterMs + 1 + random.below(2 * everyMs);
 }
@@ -57,8 +62,9 @@ function drawFault(family: FaultFamily, hosts: Hosts, random: Random): Fault {
     ...(kind === 'unheard' ? drawDeaf(hosts.managers, node, random) : {}),
     ...(operations === undefined ? {} : { operation: pick(random, operations), isOutage: happens(random, 0.7) }),
   };
-  const schema = schemas.get(kind) ?? faultSchema;
+  const schema = schemas.get(kind);
+  if (schema === undefined) throw new Error(`no fault is called ${kind}; there are ${[...schemas.keys()].join(', ')}`);
   if (Value.Check(schema, drawn)) return drawn;
   const [first] = Value.Errors(schema, drawn);
-  throw new Error(`the plan's faults of kind ${kind} lack what they need: ${first?.message ?? 'unknown kind'}`);
+  throw new Error(`the plan's faults of kind ${kind} lack what they need: ${first?.message ?? 'unknown'}`);
 }

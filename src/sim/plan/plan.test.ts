@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { checkFaults } from '../faults/draw.ts';
 import { defaultPlan, drawScenario, parsePlan } from './index.ts';
 
 test('a plan survives being written and read', () => {
@@ -21,6 +22,12 @@ test.each([
 test('faults that lack what their kind needs are refused by name', () => {
   const plan = { ...defaultPlan, faults: [{ kind: 'crash', everyMs: 1_000, on: 'any' as const }] };
   expect(() => drawScenario(plan, 1)).toThrow(/faults of kind crash/);
+});
+
+test('a kind of fault that does not exist is found before anything is played', () => {
+  const plan = { ...defaultPlan, faults: [{ kind: 'crsh', everyMs: 9_000_000, on: 'any' as const }] };
+  expect(() => checkFaults(plan)).toThrow(/^no fault is called crsh; there are crash, /);
+  expect(() => checkFaults(defaultPlan)).not.toThrow();
 });
 
 test('a seed draws the same scenario each time, another seed another', () => {
