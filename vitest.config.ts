@@ -6,6 +6,8 @@ const shared = {
   // No test waits for time to pass; this ends one that hangs, also on a machine that is busy.
   testTimeout: 60_000,
   hookTimeout: 60_000,
+  // Node.js loads the sources itself, as it does for tools and benches: a quarter less processor time than through Vite.
+  experimental: { viteModuleRunner: false, nodeLoader: false },
 } as const;
 
 /** Has the clock of its thread for itself: what a test of others left to run there would ask for the real one. */

@@ -38,6 +38,7 @@ export default defineConfig({
     include: ['test/e2e/**/*.test.ts', 'test/conformance/**/*.e2e.test.ts'],
     pool: 'forks',
     isolate: false,
+    experimental: { viteModuleRunner: false, nodeLoader: false },
     maxWorkers: 3,
     sequence: { sequencer: LongestFirst },
     testTimeout: 60_000,
