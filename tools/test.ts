@@ -30,8 +30,8 @@ function vitest(name: string, config: string): Step {
   return { name, command: ['node_modules/.bin/vitest', 'run', '--config', config, ...reporters], report };
 }
 
-/** Whole clusters on virtual time: enough to reach every fault and rare branch, and as many as the time of all tests bears. */
-const SEEDS = '75';
+/** Whole clusters on virtual time: enough to reach every fault and rare branch. */
+const SEEDS = '200';
 /** The same with managers that also lose each other; such a seed takes twice as long, or longer. */
 const CLUSTER_SEEDS = '35';
 /** To yield to the other tests they need a session of their own that is nice: Linux shares its processors between sessions first. */

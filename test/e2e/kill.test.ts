@@ -5,10 +5,10 @@ import type { Daemon } from './harness/daemon.ts';
 import { type Bed, type EngineKind, makeBed } from './harness/engines.ts';
 import { startService, untilRunning } from './harness/services.ts';
 
-/** Enough for each kind of step to be cut now and then, for a kill takes a second of a processor; with KILLS=200 as often as was promised. */
+/** Two hundred together, most of them where the engine dies with the daemon. One takes nearly a second of a processor. */
 const KILLS: Readonly<Record<EngineKind, number>> = {
-  embedded: Number(process.env.KILLS ?? 25),
-  docker: Number(process.env.KILLS ?? 8),
+  embedded: Number(process.env.KILLS ?? 180),
+  docker: Number(process.env.KILLS ?? 20),
 };
 const WRITERS = 4;
 /** What is looked at after each kill: older services are removed again, so that the last kill costs what the first did. */
