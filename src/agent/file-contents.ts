@@ -4,6 +4,7 @@ import {
   type Payload,
   type PayloadFile,
   type PayloadKind,
+  TemplateBudget,
   type TemplateContext,
 } from '../model/index.ts';
 import type { TaskFile } from './ports.ts';
@@ -16,10 +17,6 @@ export interface FilesPlan {
   readonly environment: readonly string[];
 }
 
-/** What the templates of one task may read together, each time counted: all else waits meanwhile, 1 ms for a megabyte. */
-const MAX_READ_BYTES = 16 * 1024 * 1024;
-const READS_TOO_MUCH = `the task's templates read more than ${MAX_READ_BYTES / 2 ** 20} MiB together`;
-
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /**
@@ -28,7 +25,7 @@ const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
  */
 export function fileContents(plan: FilesPlan, payloadFor: (file: PayloadFile) => Payload): readonly TaskFile[] {
   const held = plan.files.map((file) => ({ ...file, payload: payloadFor(file) }));
-  const budget = { bytesLeft: MAX_READ_BYTES };
+  const budget = new TemplateBudget();
   return held.map((file) => {
     const { payload, uid, gid, mode } = file;
     return { bytes: payload.IsTemplate ? expanded(file, held, plan, budget) : bytesOf(payload), uid, gid, mode };
@@ -41,25 +38,25 @@ function expanded(
   file: HeldFile,
   held: readonly HeldFile[],
   { context, environment }: FilesPlan,
-  budget: { bytesLeft: number },
+  budget: TemplateBudget,
 ): Uint8Array {
   let hasReadSecret = false;
   const textOf = ({ kind, payload }: HeldFile) => {
     hasReadSecret ||= kind === 'secret';
-    const bytes = bytesOf(payload);
-    budget.bytesLeft -= bytes.length;
-    if (budget.bytesLeft < 0) throw new Error(READS_TOO_MUCH);
-    return utf8.decode(bytes);
+    return utf8.decode(bytesOf(payload));
   };
   const reader = (kind: PayloadKind) => (target: string) => {
     const found = held.find((one) => one.kind === kind && one.target === target);
     if (found === undefined) throw new Error(`${kind} target ${target} not found`);
     return textOf(found);
   };
-  const env = (name: string) => environment.find((one) => one.startsWith(`${name}=`))?.slice(name.length + 1) ?? '';
+  const env = (name: string) => {
+    budget.spend(environment.length);
+    return environment.find((one) => one.startsWith(`${name}=`))?.slice(name.length + 1) ?? '';
+  };
   try {
     return Buffer.from(
-      expandTemplate(textOf(file), context, { secret: reader('secret'), config: reader('config'), env }),
+      expandTemplate(textOf(file), context, { secret: reader('secret'), config: reader('config'), env }, budget),
     );
   } catch (error) {
     // Errors quote the template and what it read, and end up in statuses and logs: not kept as a cause.
@@ -67,7 +64,7 @@ function expanded(
     throw new Refusal('payload-not-expanded', {
       kind: file.kind,
       name: file.name,
-      reason: budget.bytesLeft < 0 ? READS_TOO_MUCH : hasReadSecret ? placeOf(message) : message,
+      reason: hasReadSecret && !budget.isSpent ? placeOf(message) : message,
     });
   }
 }

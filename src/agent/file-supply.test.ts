@@ -73,7 +73,7 @@ test.each([
   [[payload('s', '\xff', true), config], /secret key.2: it is no UTF-8/],
   [
     [payload('s', 'a'.repeat(500_000)), payload('c', '{{if secret "key"}}{{end}}'.repeat(40), true)],
-    /config site: the task's templates read more than 16 MiB together$/,
+    /config site: .*the templates take too much work together/,
   ],
 ])('a task whose files can not be made is rejected, and says why (%#)', async (payloads, reason) => {
   const world = await worldOf(payloads);

@@ -1,4 +1,5 @@
 import { Refusal } from '../../base/index.ts';
+import { TemplateBudget } from '../template/budget.ts';
 import { expandTemplate, type TemplateContext } from '../template/expand.ts';
 import type { ContainerSpec, Mount } from './container-spec.ts';
 
@@ -19,7 +20,8 @@ export function checkTemplates(container: ContainerSpec): void {
  * value that can't be.
  */
 export function expandContainer(container: ContainerSpec, context: TemplateContext): ContainerSpec {
-  const expand = (text: string) => expandTemplate(text, context);
+  const budget = new TemplateBudget();
+  const expand = (text: string) => expandTemplate(text, context, {}, budget);
   const { Mounts, Env, Hostname } = container;
   return {
     ...container,

@@ -1,5 +1,6 @@
 import { Refusal } from '../../base/index.ts';
-import { builtins, type TemplateFunction } from './functions.ts';
+import { TemplateBudget } from './budget.ts';
+import { builtins, MAX_EXPANDED_CHARACTERS, type TemplateFunction } from './functions.ts';
 import { lineOf } from './lex.ts';
 import { type Operand, type Part, type Pipe, parseTemplate } from './parse.ts';
 import { isStruct, isTrue, print, type StructValue, type Value } from './values.ts';
@@ -19,21 +20,23 @@ export interface TemplateContext {
 /** Functions beside the built-in ones, e.g. `secret` in a templated config. */
 export type ExtraFunctions = Readonly<Record<string, (argument: string) => string>>;
 
-/** What a template may come to: an environment variable or a path is far shorter, and each step of one may double what it was given. */
-const MAX_EXPANDED_CHARACTERS = 1024 * 1024;
-
 /**
  * Expands the placeholders of Go's text/template in a text (behaviour reference 8.5). Has fields, pipelines, literals, parentheses,
  * `if`, `with`, comments, trimming, Go's functions for texts and Swarm's `join`; not `range`, variables and named templates, which are
  * refused by name. Throws a refusal with Go's text; a missing label is an error, `index` gives an empty text for it. So is what grows
- * beyond 1 MiB on the way.
+ * beyond 1 MiB on the way, or takes more work than is left in `budget`.
  */
-export function expandTemplate(text: string, context: TemplateContext, extra: ExtraFunctions = {}): string {
+export function expandTemplate(
+  text: string,
+  context: TemplateContext,
+  extra: ExtraFunctions = {},
+  budget = new TemplateBudget(),
+): string {
   if (!text.includes('{{')) return text;
   const functions: Record<string, TemplateFunction> = { ...builtins };
   for (const [name, call] of Object.entries(extra)) functions[name] = (argument = '') => call(print(argument));
-  const parts = parseTemplate(text, new Set(Object.keys(functions)));
-  return new Evaluator(text, functions).all(parts, rootOf(context));
+  const parts = parseTemplate(text, new Set(Object.keys(functions)), budget);
+  return new Evaluator(text, functions, budget).all(parts, rootOf(context));
 }
 
 function rootOf({ Service, Node, Task }: TemplateContext): StructValue {
@@ -61,8 +64,10 @@ function rootOf({ Service, Node, Task }: TemplateContext): StructValue {
 class Evaluator {
   readonly #text: string;
   readonly #functions: Readonly<Record<string, TemplateFunction>>;
+  readonly #budget: TemplateBudget;
 
-  constructor(text: string, functions: Readonly<Record<string, TemplateFunction>>) {
+  constructor(text: string, functions: Readonly<Record<string, TemplateFunction>>, budget: TemplateBudget) {
+    this.#budget = budget;
     this.#text = text;
     this.#functions = functions;
   }
@@ -76,7 +81,7 @@ class Evaluator {
   #part(part: Part, dot: Value): string {
     if (part.kind === 'text') return part.text;
     const value = this.#pipe(part.pipe, dot);
-    if (part.kind === 'output') return print(value);
+    if (part.kind === 'output') return this.#paidFor(print(value));
     if (!isTrue(value)) return this.all(part.otherwise, dot);
     return this.all(part.then, part.kind === 'with' ? value : dot);
   }
@@ -120,13 +125,19 @@ class Evaluator {
 
   #call(name: string, at: number, values: readonly Value[]): Value {
     const call = this.#functions[name];
+    for (const value of values) this.#paidFor(print(value));
     try {
       const value = call === undefined ? '' : call(...values);
-      return typeof value === 'string' ? this.#limited(value) : value;
+      return typeof value === 'string' ? this.#paidFor(this.#limited(value)) : value;
     } catch (cause) {
       if (!(cause instanceof Error) || cause instanceof Refusal) throw cause;
       throw this.#error(at, name, `error calling ${name}: ${cause.message}`);
     }
+  }
+
+  #paidFor(text: string): string {
+    this.#budget.spend(text.length);
+    return text;
   }
 
   #limited(text: string): string {

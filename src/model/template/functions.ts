@@ -1,5 +1,8 @@
 import { isTrue, print, type Value } from './values.ts';
 
+/** What a template may come to: an environment variable or a path is far shorter, and each step of one may double what it was given. */
+export const MAX_EXPANDED_CHARACTERS = 1024 * 1024;
+
 /** A function of a template; an `Error` that it throws is worded as Go's and gets its place from the evaluator. */
 export type TemplateFunction = (...values: readonly Value[]) => Value;
 
@@ -106,8 +109,9 @@ function printf(format: Value = '', ...values: readonly Value[]): string {
 
 /** Swarm's `join`: the separator first, then texts or lists of them. */
 function join(separator: Value = '', ...parts: readonly Value[]): string {
-  return parts
-    .flatMap((part) => (Array.isArray(part) ? part : [part]))
-    .map(print)
-    .join(print(separator));
+  const texts = parts.flatMap((part) => (Array.isArray(part) ? part : [part])).map(print);
+  const between = print(separator);
+  // The one function that can give thousands of times what it takes.
+  if (between.length * (texts.length - 1) > MAX_EXPANDED_CHARACTERS) throw new Error('it grows too large');
+  return texts.join(between);
 }

@@ -1,4 +1,5 @@
 import { Refusal } from '../../base/index.ts';
+import type { TemplateBudget } from './budget.ts';
 
 /** A word inside an action; `at` counts characters from the template's start. */
 export interface Token {
@@ -24,7 +25,7 @@ const tokenForm =
   /\s+|(?<field>\.[\p{L}_][\p{L}\p{N}_]*)|(?<word>[\p{L}_$][\p{L}\p{N}_]*)|(?<number>[+-]?\d+(?:\.\d+)?)|(?<string>"(?:[^"\\\n]|\\.)*"|`[^`]*`)|(?<sign>[().|])/uy;
 
 /** Cuts a template into its pieces. Actions that end or begin with `-` take the white space beside them away. */
-export function cutTemplate(text: string): readonly Piece[] {
+export function cutTemplate(text: string, budget: TemplateBudget): readonly Piece[] {
   if (text.length > MAX_TEMPLATE_CHARACTERS)
     throw templateError(1, `longer than ${MAX_TEMPLATE_CHARACTERS} characters`);
   const pieces: Piece[] = [];
@@ -38,7 +39,7 @@ export function cutTemplate(text: string): readonly Piece[] {
     const plain = trimmed(text.slice(at, end), trimsNext, trimsBefore);
     if (plain !== '') pieces.push({ kind: 'text', text: plain });
     if (open === -1) return pieces;
-    const action = readAction(text, open + (trimsBefore ? 3 : 2));
+    const action = readAction(text, open + (trimsBefore ? 3 : 2), budget);
     line += text.slice(countedTo, open).split('\n').length - 1;
     countedTo = open;
     if (action.tokens !== undefined) pieces.push({ kind: 'action', tokens: action.tokens, line });
@@ -59,7 +60,8 @@ interface Action {
   readonly trimsAfter: boolean;
 }
 
-function readAction(text: string, start: number): Action {
+function readAction(text: string, start: number, budget: TemplateBudget): Action {
+  budget.spendWord();
   const comment = /\s*\/\*[\s\S]*?\*\/\s*(-?)\}\}/y;
   comment.lastIndex = start;
   const skipped = comment.exec(text);
@@ -69,6 +71,7 @@ function readAction(text: string, start: number): Action {
   for (;;) {
     if (text.startsWith('}}', at)) return { tokens, end: at + 2, trimsAfter: false };
     if (/^\s-\}\}/.test(text.slice(at, at + 4))) return { tokens, end: at + 4, trimsAfter: true };
+    budget.spendWord();
     tokenForm.lastIndex = at;
     const match = tokenForm.exec(text);
     if (match === null) throw brokenAction(text, at);

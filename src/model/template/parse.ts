@@ -1,3 +1,4 @@
+import type { TemplateBudget } from './budget.ts';
 import { cutTemplate, lineOf, type Piece, type Token, templateError } from './lex.ts';
 
 export type Part =
@@ -28,9 +29,13 @@ export type Operand =
 /** What Go's templates have and values of a container's spec hardly need; refused by name. */
 const unsupported = new Set(['range', 'define', 'template', 'block', 'break', 'continue', 'nil', 'call']);
 
+/** Parentheses within each other; and `if` or `with`, of which each `else if` is one more. Both are read by recursion. */
+const MAX_PARENTHESES = 32;
+const MAX_BRANCHES = 500;
+
 /** Parses a template of Go's text/template; `functions` are the names that it may call. */
-export function parseTemplate(text: string, functions: ReadonlySet<string>): readonly Part[] {
-  const parser = new Parser(text, functions);
+export function parseTemplate(text: string, functions: ReadonlySet<string>, budget: TemplateBudget): readonly Part[] {
+  const parser = new Parser(text, functions, budget);
   return parser.all();
 }
 
@@ -40,20 +45,20 @@ class Parser {
   readonly #pieces: readonly Piece[];
   #next = 0;
 
-  constructor(text: string, functions: ReadonlySet<string>) {
+  constructor(text: string, functions: ReadonlySet<string>, budget: TemplateBudget) {
     this.#text = text;
     this.#functions = functions;
-    this.#pieces = cutTemplate(text);
+    this.#pieces = cutTemplate(text, budget);
   }
 
   all(): readonly Part[] {
-    const { parts, ended } = this.#list();
+    const { parts, ended } = this.#list(0);
     if (ended !== undefined) throw templateError(ended.line, `unexpected {{${ended.word}}}`);
     return parts;
   }
 
   /** Parts up to the end of the template, or up to an action that ends a list. */
-  #list(): {
+  #list(depth: number): {
     readonly parts: readonly Part[];
     readonly ended?: { readonly word: string; readonly line: number; readonly rest: readonly Token[] };
   } {
@@ -69,22 +74,23 @@ class Parser {
       if (first === undefined) throw templateError(piece.line, 'missing value for command');
       const word = first.kind === 'word' ? first.text : '';
       if (word === 'end' || word === 'else') return { parts, ended: { word, line: piece.line, rest } };
-      if (word === 'if' || word === 'with') parts.push(this.#branch(word, rest, piece.line));
+      if (word === 'if' || word === 'with') parts.push(this.#branch(word, rest, piece.line, depth + 1));
       else parts.push({ kind: 'output', pipe: this.#pipe(piece.tokens, piece.line) });
     }
   }
 
-  #branch(kind: 'if' | 'with', tokens: readonly Token[], line: number): Part {
+  #branch(kind: 'if' | 'with', tokens: readonly Token[], line: number, depth: number): Part {
+    if (depth > MAX_BRANCHES) throw templateError(line, `more than ${MAX_BRANCHES} branches within each other`);
     if (tokens.length === 0) throw templateError(line, `missing value for ${kind}`);
     const pipe = this.#pipe(tokens, line);
-    const { parts: then, ended } = this.#list();
+    const { parts: then, ended } = this.#list(depth);
     if (ended === undefined) throw templateError(line, 'unexpected EOF');
     if (ended.word === 'end') return { kind, pipe, then, otherwise: [] };
     const [chained, ...rest] = ended.rest;
     if (chained?.kind === 'word' && (chained.text === 'if' || chained.text === 'with')) {
-      return { kind, pipe, then, otherwise: [this.#branch(chained.text, rest, ended.line)] };
+      return { kind, pipe, then, otherwise: [this.#branch(chained.text, rest, ended.line, depth + 1)] };
     }
-    const other = this.#list();
+    const other = this.#list(depth);
     if (other.ended?.word !== 'end')
       throw templateError(line, other.ended === undefined ? 'unexpected EOF' : 'expected end; found {{else}}');
     return { kind, pipe, then, otherwise: other.parts };
@@ -117,8 +123,7 @@ class Parser {
     if (token.kind === 'number') return { operand: { kind: 'literal', value: Number(token.text) }, next: at + 1 };
     if (token.kind === 'word') return { operand: this.#word(token, line), next: at + 1 };
     if (token.kind === '(') {
-      const close = closingOf(tokens, at);
-      if (close === -1) throw templateError(line, 'unclosed left paren');
+      const close = closingOf(tokens, at, line);
       const base = this.#pipe(tokens.slice(at + 1, close), line);
       return this.#fields(tokens, close + 1, { base, names: [], at: token.at });
     }
@@ -168,11 +173,12 @@ class Parser {
   }
 }
 
-function closingOf(tokens: readonly Token[], open: number): number {
+function closingOf(tokens: readonly Token[], open: number, line: number): number {
   let depth = 0;
   for (let at = open; at < tokens.length; at++) {
-    if (tokens[at]?.kind === '(') depth++;
+    if (tokens[at]?.kind === '(' && ++depth > MAX_PARENTHESES)
+      throw templateError(line, `more than ${MAX_PARENTHESES} parentheses within each other`);
     if (tokens[at]?.kind === ')' && --depth === 0) return at;
   }
-  return -1;
+  throw templateError(line, 'unclosed left paren');
 }

@@ -148,3 +148,24 @@ test('a container is expanded where Swarm expands it', () => {
     ],
   });
 });
+
+describe('a template that would hold up the daemon is refused', () => {
+  const nested = (open: string, inner: string, close: string, depth: number) =>
+    open.repeat(depth) + inner + close.repeat(depth);
+
+  test.each([
+    ['parentheses within each other', `{{${nested('(', '1', ')', 20_000)}}}`],
+    ['branches within each other', nested('{{if 1}}', 'x', '{{end}}', 501)],
+    ['branches within each other', `{{if 0}}${'{{else if 0}}'.repeat(500)}{{end}}`],
+    ['too much work', '{{1}}'.repeat(100_000)],
+    ['it grows too large', `{{join "${'x'.repeat(100_000)}" ${'1 '.repeat(4_000)}}}`],
+  ])('%s (%#)', (reason, text) => {
+    expect(() => expandTemplate(text, context)).toThrow(reason);
+  });
+
+  test('and so are many that are light alone', () => {
+    const Env = (count: number) => Array.from({ length: count }, (_, at) => `A${at}={{"\\\\"${'|js'.repeat(17)}}}`);
+    expect(expandContainer({ Env: Env(1) }, context).Env?.[0]).toHaveLength(3 + 2 ** 17);
+    expect(() => expandContainer({ Env: Env(150) }, context)).toThrow('too much work');
+  });
+});
