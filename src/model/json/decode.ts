@@ -72,9 +72,11 @@ function decodeMap(facts: GoFacts, values: TSchema, json: Json, place: Place, be
   const decoded = new Map(Object.entries(asRecord(before)));
   const inner = factsOf(values);
   for (const [key, value] of json.members) {
+    // The log's codec would give it back under another name.
+    if (key === '__proto__')
+      throw new Refusal('never-works', { what: `the key "${key}" in ${place.path} can't be kept: choose another` });
     decoded.set(key, value.kind === 'null' ? zeroOf(inner) : decode(inner, value, place, undefined));
   }
-  // `fromEntries` defines own properties, so a key `__proto__` is a key like any other.
   return Object.fromEntries(decoded);
 }
 

@@ -148,8 +148,10 @@ describe('decoding', () => {
 
   test('ignores unknown fields, among them those of JavaScript objects', () => {
     expect(decodeJson(sample, '{"Foo":{"x":[1]},"__proto__":{"Name":"x"},"constructor":1,"toString":2}')).toEqual({});
-    const { Labels } = decodeJson(sample, '{"Labels":{"__proto__":"x"}}');
-    expect(Object.entries(Labels ?? {})).toEqual([['__proto__', 'x']]);
+  });
+
+  test('refuses the one key of a map that the store would rename', () => {
+    expect(() => decodeJson(sample, '{"Labels":{"__proto__":"x"}}')).toThrow('the key "__proto__" in Labels');
   });
 
   test('keeps integers to the digit', () => {

@@ -22,6 +22,8 @@ test.each([
     'config site at /run is in the way of secret key',
   ],
   [{ Configs: [config('..')] }, 'the target ".." of config site names no file'],
+  [{ Configs: [config('/proc/')] }, 'the target "/proc/" of config site names no file'],
+  [{ Secrets: [secret('x'.repeat(256))] }, 'of secret key names no file'],
   [
     { Secrets: [secret('a')], Configs: [config('/run/secrets/a')] },
     'secret key at /run/secrets/a is in the way of config site at /run/secrets/a',

@@ -4,7 +4,12 @@ import type { ContainerSpec } from './container-spec.ts';
 
 /** The highest id of a user or group: the next one means "leave it as it is" to the kernel. */
 const MAX_OWNER_ID = 2 ** 32 - 2;
+/** Of a file's name, as the kernel has it. */
+const MAX_NAME_BYTES = 255;
 const PERMISSIONS = 0o777;
+
+/** Directories of every container. */
+const neverFiles: ReadonlySet<string> = new Set(['/', '/proc', '/sys', '/dev']);
 
 const folders: Readonly<Record<PayloadKind, string>> = { secret: '/run/secrets', config: '/' };
 
@@ -55,7 +60,7 @@ export function checkPayloadFiles(container: ContainerSpec): void {
 function fileOf(kind: PayloadKind, id: string, name: string, file: FileTarget): PayloadFile {
   const { Name: target = '', UID = '', GID = '', Mode = 0 } = file;
   const path = cleanPath(target.startsWith('/') ? target : `${folders[kind]}/${target}`);
-  if (path === '/' || path.includes('\0'))
+  if (neverFiles.has(path) || path.includes('\0') || path.split('/').some((part) => part.length > MAX_NAME_BYTES))
     throw new Refusal('never-works', { what: `the target ${JSON.stringify(target)} of ${kind} ${name} names no file` });
   const uid = ownerId(UID, `uid of ${kind} ${name}`);
   const gid = ownerId(GID, `gid of ${kind} ${name}`);
