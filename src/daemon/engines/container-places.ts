@@ -23,6 +23,12 @@ interface EngineAddresses {
   readonly Aliases?: readonly string[] | null;
 }
 
+/** What its list says of a container. */
+interface Listed {
+  readonly Id: string;
+  readonly State: string;
+}
+
 /** A running container and which of its interfaces has which address. */
 export interface PlacedContainer extends NamedContainer {
   readonly places: ReadonlyMap<string, ContainerPlace>;
@@ -152,9 +158,11 @@ export class ContainerPlaces {
 
   async #lookAtAll(): Promise<boolean> {
     const { list, log, networks, prefix } = this.#options;
-    const ids = new Set(await this.#onAny(await networks()));
-    for (const id of ids) this.#connected.add(id);
-    for (const id of this.#containers.keys()) ids.add(id);
+    const found = await this.#onAny(await networks());
+    for (const { Id } of found) this.#connected.add(Id);
+    // One that was never started has no namespace, and the engine shows nothing of it while its start hangs.
+    const started = found.flatMap(({ Id, State }) => (State === 'created' ? [] : Id));
+    const ids = new Set([...started, ...this.#containers.keys()]);
     for (const id of ids)
       await this.#lookAt(id).catch((error: unknown) => {
         // One that is damaged must not hide those behind it.
@@ -168,12 +176,11 @@ export class ContainerPlaces {
   }
 
   /** Containers on any of these networks, also those that don't run. */
-  async #onAny(networks: ReadonlySet<string>): Promise<readonly string[]> {
+  async #onAny(networks: ReadonlySet<string>): Promise<readonly Listed[]> {
     // Without a name the engine would give all that it has.
     if (networks.size === 0) return [];
     const query = { all: 'true', filters: JSON.stringify({ network: [...networks] }) };
-    const found = (await this.#get('/containers/json', query)) as ReadonlyArray<{ readonly Id: string }>; // the Engine API's own shape
-    return found.map(({ Id }) => Id);
+    return (await this.#get('/containers/json', query)) as readonly Listed[]; // the Engine API's own shape
   }
 
   async #lookAt(id: string): Promise<boolean> {

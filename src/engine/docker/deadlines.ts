@@ -2,6 +2,8 @@
 export interface Deadlines {
   /** Inspect, list, info, the beginning of logs and events: under a second even on an engine with thousands of containers. */
   readonly queryMs: number;
+  /** For one container of a list. The engine shows none that it is starting or stopping, for ever where that hangs: all others would wait. */
+  readonly showMs: number;
   /** Creating makes the root and copies an image's files into new volumes; on slow disks under load that has been seen to take a minute. */
   readonly createMs: number;
   /** An engine gives its runtime about two minutes to start a container. */
@@ -18,6 +20,7 @@ export interface Deadlines {
 
 export const defaultDeadlines: Deadlines = {
   queryMs: 30_000,
+  showMs: 5_000,
   createMs: 120_000,
   startMs: 150_000,
   killMs: 30_000,

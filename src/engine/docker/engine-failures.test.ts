@@ -9,6 +9,7 @@ const id = 'c'.repeat(64) as ContainerId;
 const SHORT_MS = 300;
 const short: Deadlines = {
   queryMs: SHORT_MS,
+  showMs: SHORT_MS,
   createMs: SHORT_MS,
   startMs: SHORT_MS,
   killMs: SHORT_MS,
@@ -287,4 +288,27 @@ test.each([
   const listed = await engine.listContainers('a=b', never());
   expect(listed).toHaveLength(2);
   expect(listed.find(({ Id }) => Id === 'damaged')).toMatchObject({ Config: { Labels: { a: 'b' } }, State: state });
+});
+
+test('containers that hang in their start hide no other, and are shown again once they go on', async () => {
+  const stuck = Array.from({ length: 9 }, (_, at) => ({
+    Id: `stuck${at}`,
+    Names: null,
+    Created: 1,
+    State: 'created',
+    Status: 'Created',
+  }));
+  let hangs = true;
+  stub = await StubEngine.start({
+    handle: ({ path }, response) => {
+      if (path.startsWith('/containers/json')) answerJson(response, 200, [...stuck, { Id: id }]);
+      else if (!(hangs && path.includes('stuck'))) answerJson(response, 200, container);
+    },
+  });
+  const engine = await DockerEngine.connect(stub.connection(), never(), { showMs: 1_000 });
+  const states = async () =>
+    (await engine.listContainers('a=b', never())).filter(({ Id }) => Id !== id).map(({ State }) => State.Status);
+  expect(await states()).toEqual(stuck.map(() => 'created'));
+  hangs = false;
+  await expect.poll(states, { timeout: 30_000 }).toEqual([]);
 });

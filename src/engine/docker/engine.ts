@@ -18,7 +18,8 @@ import { containerEvent, watchedActions } from './events.ts';
 import { containerCreateFields, refuseNewerFields } from './field-versions.ts';
 import { withDefaultTag } from './image-name.ts';
 import { jsonLines } from './json-lines.ts';
-import { inspectedByList, type ListedContainer } from './listed-container.ts';
+import { ListInspector } from './list-inspector.ts';
+import type { ListedContainer } from './listed-container.ts';
 import { framedRecords, terminalRecords } from './log-stream.ts';
 import { outageOf } from './outage.ts';
 import { pullProgress } from './pull.ts';
@@ -35,9 +36,6 @@ const STARTS_PER_CORE = 2;
 /** Above this the engine's own locks, not its cores, set the pace. */
 const MAX_STARTS_AT_ONCE = 32;
 
-/** Containers inspected at once by a list: the engine answers each in under a millisecond. */
-const LIST_PARALLELISM = 8;
-
 /** A Docker Engine, through its API. Holds no state of containers: another client of the same engine sees the same. */
 export class DockerEngine implements Engine, ImageArchives {
   readonly kind = 'docker';
@@ -45,11 +43,13 @@ export class DockerEngine implements Engine, ImageArchives {
   readonly #connection: EngineConnection;
   readonly #deadlines: Deadlines;
   readonly #probing: Probing;
+  readonly #lists: ListInspector;
 
   private constructor(connection: EngineConnection, deadlines: Deadlines, probing: Probing, cores: number) {
     this.#connection = connection;
     this.#deadlines = deadlines;
     this.#probing = probing;
+    this.#lists = new ListInspector((id, signal) => this.inspectContainer(id, signal), deadlines.showMs);
     this.startParallelism = Math.min(MAX_STARTS_AT_ONCE, STARTS_PER_CORE * Math.max(1, cores));
   }
 
@@ -193,21 +193,7 @@ export class DockerEngine implements Engine, ImageArchives {
     const timeoutMs = this.#deadlines.queryMs;
     const listed = await this.#connection.call({ method: 'GET', path: '/containers/json', query, timeoutMs, signal });
     // The shape is the Engine API's.
-    const waiting = (listed as readonly ListedContainer[]).values();
-    const found: ContainerInspect[] = [];
-    const inspectAll = async () => {
-      for (const one of waiting) {
-        const container = await this.inspectContainer(one.Id, signal).catch((error: unknown) => {
-          // One that is damaged must not hide all others.
-          if (error instanceof Refusal && error.code === 'engine-said-failed') return inspectedByList(one);
-          throw error;
-        });
-        // One that was removed since the list is left out.
-        if (container !== undefined) found.push(container);
-      }
-    };
-    await Promise.all(Array.from({ length: LIST_PARALLELISM }, inspectAll));
-    return found;
+    return await this.#lists.inspected(listed as readonly ListedContainer[], signal);
   }
 
   async *watch(signal: AbortSignal): AsyncGenerator<'listening' | ContainerEvent> {

@@ -20,7 +20,7 @@ const UNKNOWN_EXIT_CODE = 255;
 const healths: readonly ContainerHealth['Status'][] = ['starting', 'unhealthy', 'healthy'];
 
 /**
- * What a list tells of a container that the engine refuses to show, as it does for good when it has lost its layers: enough to know whose
+ * What a list tells of a container that the engine refuses to show, as it does for good when it has lost its layers or hangs in its start: enough to know whose
  * it is and whether it runs, so that it is stopped and removed as any other.
  */
 export function inspectedByList({
