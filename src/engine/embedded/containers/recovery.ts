@@ -70,7 +70,8 @@ function recoverRunning(phase: RunningPhase, findings: Findings): Recovery {
   return { kind: 'become', clean: true, phase: lost };
 }
 
-export const MONITOR_LOST = "the container's monitor was killed; its exit code is not known";
+export const MONITOR_LOST =
+  "its exit code is not known: the container's monitor was killed, or found the run directory full";
 
 /**
  * What becomes of a container when the daemon starts, from what the journal says and what is there. Total: every state that a
