@@ -1,4 +1,4 @@
-import type { Service, ServiceId } from '../../model/index.ts';
+import { NO_SERVICE, type Service, type ServiceId } from '../../model/index.ts';
 import type { Changed, View } from '../../store/index.ts';
 import { keyedLoop } from '../keyed-loop.ts';
 import type { Loop, LoopContext } from '../loop.ts';
@@ -75,7 +75,8 @@ export function replicateLoop(): Loop {
 
   const decide = (view: View, id: ServiceId, context: LoopContext): Decision => {
     const service = view.get('service', id);
-    if (service !== undefined && !isReplicated(service)) return settled;
+    // Containers that were started by hand never had a service.
+    if (id === NO_SERVICE || (service !== undefined && !isReplicated(service))) return settled;
     const { plan, walked } = planFor(view, id, service, context);
     if (plan === undefined) return { transactions: [], more: true, walked };
     const decision = followPlan(view, id, service, plan, context);

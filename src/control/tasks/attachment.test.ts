@@ -93,3 +93,11 @@ test('who waits for one address has it once it is free, whoever waits for anothe
   const state = (id: TaskId) => world.view.get('task', id)?.Status.State;
   expect([state(held), state(first), state(second)]).toEqual(['running', 'new', 'running']);
 });
+
+test('a new leader leaves it on its network, though it is of no service', () => {
+  const { world, start } = setUp();
+  const id = start();
+  world.changeLeader();
+  world.run(5);
+  expect(world.view.get('task', id)?.DesiredState).toBe('running');
+});
