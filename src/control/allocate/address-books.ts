@@ -59,6 +59,11 @@ export class AddressBooks {
     return this.#pools.get(id)?.take(wanted, inherited);
   }
 
+  /** For how many more owners a network has addresses. */
+  freeIn(id: NetworkId): number {
+    return this.#pools.get(id)?.free ?? 0;
+  }
+
   /** Gives back what `take` gave and nobody got. */
   untake(attachments: readonly NetworkAttachment[]): void {
     for (const { Network: id, Addresses } of attachments)

@@ -19,6 +19,7 @@ import { allocateEndpoint, type EndpointDecision } from './endpoints.ts';
 import { inheritanceOf } from './inherited.ts';
 import { allocateNetwork } from './networks.ts';
 import { allocateNode } from './node-attachments.ts';
+import { NodeReserve } from './node-reserve.ts';
 import { holdChanged, usesNetworks } from './task-hold.ts';
 import { attachTask, keyOfChosen, pending, waiting } from './tasks.ts';
 import { endVxlanRests } from './vxlan-rest.ts';
@@ -43,7 +44,8 @@ export class Allocator implements Loop {
   readonly #nodes = new Worklist<NodeId>('allocate');
   /** What of removed networks rests. */
   readonly #rests = new Worklist<typeof CLUSTER>('allocate');
-  readonly #waitingTasks = new Waiters();
+  readonly #waitingTasks = new Waiters((id) => this.#tasks.mark(id));
+  readonly #reserve = new NodeReserve();
   readonly #waitingNetworks = new Set<NetworkId>();
   readonly #waitingServices = new Map<ServiceId, NonNullable<EndpointDecision['waiting']>>();
   /** Nodes without an address in a network. */
@@ -75,10 +77,10 @@ export class Allocator implements Loop {
     this.#networks.decide(context, out, (id) => this.#decideNetwork(view, id));
     const act = { now: context.now, rested: new Map() };
     this.#services.decide(context, out, (id) => this.#decideService(view, id, act));
-    // A task may not be ahead of its service.
-    if (this.#services.nextDeadline() !== Number.NEGATIVE_INFINITY)
-      this.#tasks.decide(context, out, (id) => this.#decideTask(view, id, context));
     this.#nodes.decide(context, out, (id) => this.#decideNode(view, id, context.now));
+    // A task may not be ahead of its service, nor take what was kept for a node.
+    if (earliest(this.#services.nextDeadline(), this.#nodes.nextDeadline()) !== Number.NEGATIVE_INFINITY)
+      this.#tasks.decide(context, out, (id) => this.#decideTask(view, id, context));
     return out;
   }
 
@@ -106,6 +108,7 @@ export class Allocator implements Loop {
     for (const worklist of [this.#rests, this.#networks, this.#services, this.#tasks, this.#nodes]) worklist.clear();
     for (const waiting of [this.#waitingTasks, this.#waitingNetworks, this.#waitingServices, this.#waitingNodes])
       waiting.clear();
+    this.#reserve.clear();
     this.#arrived.clear();
     this.#lost.clear();
   }
@@ -149,7 +152,9 @@ export class Allocator implements Loop {
       this.#accounts.noteNode(id);
       // Also where it lost what it was meant to have: its tasks say what it needs.
       this.#lost.add(id);
+      this.#reserve.noteNode();
     }
+    if (after === undefined) this.#waitingTasks.callAllFirst();
     if (before?.Description?.Internal !== after?.Description?.Internal || after === undefined)
       for (const network of this.#waitingNetworks) this.#networks.mark(network);
   }
@@ -159,6 +164,7 @@ export class Allocator implements Loop {
     if (id === undefined) return;
     if (after?.Status.State === 'new' && isLive(after)) this.#tasks.mark(id);
     else this.#waitingTasks.delete(id);
+    for (const { Network } of this.#reserve.noteTask(id, after)) this.#waitingTasks.callFirst(Network);
     if (!holdChanged(before, after)) return;
     this.#accounts.noteTask(id);
     const left = new Set(usesNetworks(before));
@@ -244,17 +250,19 @@ export class Allocator implements Loop {
       return settled;
     }
     const ofService = this.#waitingServices.get(task.ServiceID);
+    const { addresses, ingress } = this.#accounts;
     const inheritance = inheritanceOf(view, task, context.now);
     const result =
       ofService === undefined
-        ? attachTask(view, task, this.#accounts, inheritance.addresses)
+        ? attachTask(view, task, { addresses, ingress, reserve: this.#reserve }, inheritance.addresses)
         : { reason: ofService.reason, key: task.ServiceID as string };
     if ('reason' in result) {
       this.#waitingTasks.add(result.key, id);
       return { transactions: waiting(task, result.reason, context) };
     }
     this.#waitingTasks.delete(id);
-    this.#accounts.addresses.enter(id, result.attachments);
+    addresses.enter(id, result.attachments);
+    this.#reserve.enter(id, result.attachments);
     return { transactions: [pending(task, result.attachments, inheritance, context)] };
   }
 

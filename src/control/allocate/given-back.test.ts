@@ -27,13 +27,14 @@ function loseThrice(world: World, isMeant: (change: Transaction['changes'][numbe
 test('the address of a node goes to another one only once it is given back in the store', () => {
   const world = new World();
   const from = world.addNode().ID;
-  const to = world.addNode().ID;
   const { ID: network } = world.createNetwork(small);
   const leaving = world.createService(on(network, 1, 'leaving', 'host1'));
   world.run(2);
-  const waiting = world.createService(on(network, 4, 'waiting', 'host2'));
+  const TaskTemplate = { Networks: [{ Target: network }] };
+  const waiting = ['a', 'b', 'c', 'd', 'e'].map((Name) => world.createService({ ...web(0, { TaskTemplate }), Name }));
+  const served = () => waiting.filter(({ ID }) => world.service(ID).Endpoint?.VirtualIPs?.length === 1);
   world.run(5);
-  expect(newTasks(world, waiting.ID)).toHaveLength(1);
+  expect(served()).toHaveLength(3);
   const count = loseThrice(world, (change) => {
     const node = change.kind === 'put' && change.table === 'node' ? change.object : undefined;
     return node?.ID === from && node.Internal.Attachments === undefined;
@@ -42,20 +43,19 @@ test('the address of a node goes to another one only once it is given back in th
   world.run(30);
   expect(count.lost).toBeGreaterThan(3);
   expect(world.node(from).Internal.Attachments).toBeUndefined();
-  expect(world.node(to).Internal.Attachments).toHaveLength(1);
-  expect(world.running(waiting.ID)).toHaveLength(4);
+  expect(served()).toHaveLength(5);
 });
 
 test('the address of a task that came to no node goes to another one only once the task is deleted in the store', () => {
   const world = new World();
   world.addNode();
   const { ID: network } = world.createNetwork(small);
-  const leaving = world.createService(on(network, 5, 'leaving', 'nowhere'));
+  const leaving = world.createService(on(network, 4, 'leaving', 'nowhere'));
   const waiting = world.createService(on(network, 1, 'waiting', 'nowhere'));
   world.run(2);
   expect(newTasks(world, waiting.ID)).toHaveLength(1);
   const count = loseThrice(world, (change) => change.kind === 'remove' && change.table === 'task');
-  world.updateService(leaving.ID, toReplicas(4));
+  world.updateService(leaving.ID, toReplicas(3));
   world.run(1);
   expect(count.lost).toBeGreaterThan(3);
   expect(newTasks(world, waiting.ID)).toEqual([]);
@@ -92,4 +92,42 @@ test('an address whose giving back waited long for the log rests from when that 
   expect(newTasks(world, waiting.ID)).toHaveLength(1);
   world.run(2);
   expect(newTasks(world, waiting.ID)).toEqual([]);
+});
+
+test('tasks leave addresses to the nodes that they come to, and take those that no node needs', () => {
+  const world = new World();
+  const nodes = world.addNodes(2);
+  const { ID: network } = world.createNetwork(small);
+  const addressed = () => nodes.filter(({ ID }) => world.node(ID).Internal.Attachments !== undefined).length;
+  const spread = world.createService({
+    ...web(6, { TaskTemplate: { Networks: [{ Target: network }] } }),
+    EndpointSpec: { Mode: 'dnsrr' },
+  });
+  world.run(10);
+  expect([addressed(), world.running(spread.ID).length, newTasks(world, spread.ID).length]).toEqual([2, 3, 3]);
+  world.removeService(spread.ID);
+  world.run(30);
+  world.addNodes(5);
+  const pinned = world.createService(on(network, 6, 'pinned', 'host1'));
+  world.run(10);
+  expect([addressed(), world.running(pinned.ID).length]).toEqual([1, 3]);
+});
+
+test('an address that the first in line can not use goes to the next', () => {
+  const world = new World();
+  world.addNode();
+  const { ID: one } = world.createNetwork(small);
+  const { ID: other } = world.createNetwork({ Name: 'other', IPAM: { Config: [{ Subnet: '10.2.0.0/29' }] } });
+  const leaving = world.createService(on(one, 4, 'leaving', 'host1'));
+  world.createService(on(other, 4, 'staying', 'host1'));
+  world.run(10);
+  const Networks = [{ Target: one }, { Target: other }];
+  world.createService({ ...web(1, { TaskTemplate: { Networks } }), Name: 'both', EndpointSpec: { Mode: 'dnsrr' } });
+  world.run(1);
+  const next = world.createService(on(one, 1, 'next', 'host1'));
+  world.run(10);
+  expect(world.running(next.ID)).toEqual([]);
+  world.updateService(leaving.ID, toReplicas(3));
+  world.run(30);
+  expect(world.running(next.ID)).toHaveLength(1);
 });

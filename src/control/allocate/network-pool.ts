@@ -50,6 +50,17 @@ export class NetworkPool {
     return taken;
   }
 
+  /** Addresses that are left of the family that has the fewest. */
+  get free(): number {
+    let fewest = Number.POSITIVE_INFINITY;
+    for (const family of this.#families)
+      fewest = Math.min(
+        fewest,
+        family.reduce((sum, pool) => sum + pool.usage.free, 0),
+      );
+    return fewest;
+  }
+
   /** By subnet, as the network names it. */
   usage(): ReadonlyMap<string, SubnetUsage> {
     return new Map(this.#families.flat().map((pool) => [pool.name, pool.usage]));

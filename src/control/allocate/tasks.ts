@@ -4,6 +4,7 @@ import type { LoopContext } from '../loop.ts';
 import { observe, replaceTask } from '../tasks/index.ts';
 import type { AddressBooks } from './address-books.ts';
 import { bequeath, type Inheritance } from './inherited.ts';
+import type { NodeReserve } from './node-reserve.ts';
 import { needsOf, needsOfAttachment } from './task-needs.ts';
 import { WAITING_MESSAGE, whyNoAddress, whyNotAllocated } from './texts.ts';
 
@@ -19,11 +20,17 @@ export interface Lack {
   readonly key: string;
 }
 
+interface Stock {
+  readonly addresses: AddressBooks;
+  readonly ingress: NetworkId | undefined;
+  readonly reserve: NodeReserve;
+}
+
 /** Addresses for a task in all its networks, or the first lack. Nothing is taken when something lacks. */
 export function attachTask(
   view: View,
   task: Task,
-  { addresses, ingress }: { readonly addresses: AddressBooks; readonly ingress: NetworkId | undefined },
+  { addresses, ingress, reserve }: Stock,
   inherited: readonly string[],
 ): { readonly attachments: readonly NetworkAttachment[] } | Lack {
   const { Attachment } = task.Internal;
@@ -36,7 +43,9 @@ export function attachTask(
   if (missing !== undefined) return { reason: whyNotAllocated(view, missing), key: missing };
   const attachments: NetworkAttachment[] = [];
   for (const id of networks) {
-    const given = addresses.take(id, Attachment?.Addresses, inherited);
+    // Who had an address takes none of those that are free.
+    const isKept = inherited.length === 0 && !reserve.allows(view, id, addresses.freeIn(id));
+    const given = isKept ? undefined : addresses.take(id, Attachment?.Addresses, inherited);
     if (given === undefined) {
       addresses.untake(attachments);
       return { reason: whyNoAddress(view, id), key: Attachment?.Addresses === undefined ? id : keyOfChosen(id) };

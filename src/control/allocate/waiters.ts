@@ -4,6 +4,12 @@ import type { TaskId } from '../../model/index.ts';
 export class Waiters {
   readonly #tasks = new Map<string, Set<TaskId>>();
   readonly #keyOf = new Map<TaskId, string>();
+  readonly #onFirst: (id: TaskId) => void;
+
+  /** `onFirst` is told who is first once another has left the line: that one may have been called for something that it did not take. */
+  constructor(onFirst: (id: TaskId) => void) {
+    this.#onFirst = onFirst;
+  }
 
   clear(): void {
     this.#tasks.clear();
@@ -26,6 +32,17 @@ export class Waiters {
     const tasks = this.#tasks.get(key);
     tasks?.delete(id);
     if (tasks?.size === 0) this.#tasks.delete(key);
+    this.callFirst(key);
+  }
+
+  /** Where it gets what it waits for, the next one is called, and so on. */
+  callFirst(key: string): void {
+    for (const id of this.of(key, 1)) this.#onFirst(id);
+  }
+
+  /** The same in every line. */
+  callAllFirst(): void {
+    for (const key of this.#tasks.keys()) this.callFirst(key);
   }
 
   /** The first `most` of those that wait for something; they wait on until they are deleted. */

@@ -3,6 +3,7 @@ import {
   ADDRESS_REST_MS,
   isTerminal,
   type Network,
+  type NetworkAttachment,
   parsePrefix,
   sizeOf,
   type Task,
@@ -56,10 +57,21 @@ function* waiters(world: World, view: View, free: Free): Iterable<readonly [Task
 function lacks(view: View, { Status: { Err = '' } }: Task, free: Free): boolean {
   const [, name = ''] = /network (\S+) /.exec(Err) ?? [];
   const network = view.byName('network', name)[0] ?? view.get('network', name);
-  if (Err.startsWith('no address is free')) return network === undefined || free(network) <= 0;
+  if (Err.startsWith('no address is free'))
+    return network === undefined || free(network) <= keptForNodes(view, network);
   if (Err.startsWith('network ')) return network?.Allocated === undefined;
   const [, port = ''] = /^port (\d+)\//.exec(Err) ?? [];
   return [...view.servicesPublishing(`tcp/${port}`)].length > 0;
+}
+
+/** One for each task that has no place yet, and for the next, as far as there are nodes without. */
+function keptForNodes(view: View, { ID }: Network): number {
+  const isIn = (attachments: readonly NetworkAttachment[] = []) => attachments.some(({ Network: id }) => id === ID);
+  const bare = [...view.list('node')].filter(({ Internal }) => !isIn(Internal.Attachments));
+  const unplaced = [...view.list('task')].filter(
+    (task) => task.Status.State === 'pending' && isIn(task.NetworksAttachments),
+  );
+  return Math.min(bare.length, unplaced.length + 1);
 }
 
 /** Free addresses by network. */
