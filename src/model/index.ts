@@ -248,6 +248,7 @@ export {
   type TaskInternal,
   type TaskStatus,
 } from './task/task.ts';
+export { observedAt, runningSince } from './task/times.ts';
 export { TemplateBudget } from './template/budget.ts';
 export { type ExtraFunctions, expandTemplate, type TemplateContext } from './template/expand.ts';
 export {

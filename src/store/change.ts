@@ -17,7 +17,7 @@ export const MAX_CHANGES = 200;
  * Services, besides: `Internal.SpecVersion` names a template, that is one pair of `Spec.TaskTemplate` and `Spec.EndpointSpec`. Apply
  * alone chooses it, on creation and on a put with `newVersion`, by comparing that pair by value:
  * - equal to the current template's: `SpecVersion` stays. Labels, replicas and update settings make no task dirty;
- * - else equal to the template of `PreviousSpecVersion` (a rollback): `SpecVersion` is that one again, and its tasks are clean;
+ * - else equal to the template of `PreviousSpecVersion` (a rollback): `SpecVersion` is that one again, `SpecBackAt` this index, and its tasks are clean;
  * - else a new template is written and `SpecVersion` is the entry's log index.
  * The pair never changes under its key. The service's name, labels and credentials stand in the current template too, for the tasks
  * that are to come: an accepted spec that changes only these rewrites that row and leaves its key.

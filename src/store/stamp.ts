@@ -109,7 +109,7 @@ function heldAttachments(
 
 /** A service with the spec versions that it had: nothing but an accepted spec moves them. */
 export function withKeptVersions(service: Service, before: Service): Service {
-  return withSpecVersions(service, before.Internal.SpecVersion, before.Internal.PreviousSpecVersion);
+  return withSpecVersions(service, before.Internal);
 }
 
 /** A service whose spec is accepted, with the template rows to be written beside it. */
@@ -118,15 +118,28 @@ export function withChosenTemplate(service: Service, before: Service | undefined
   const known = versions
     .map((version) => (version === undefined ? undefined : contents.template(service.ID, version)))
     .filter((template) => template !== undefined);
-  const chosen = chooseTemplate(service, known, index);
-  return {
-    service: withSpecVersions(service, chosen.specVersion, chosen.previousSpecVersion),
-    row: chosen.row,
-  };
+  const {
+    specVersion: SpecVersion,
+    previousSpecVersion: PreviousSpecVersion,
+    row,
+  } = chooseTemplate(service, known, index);
+  const changedAt = SpecVersion === index ? undefined : index;
+  const SpecBackAt = SpecVersion === before?.Internal.SpecVersion ? before.Internal.SpecBackAt : changedAt;
+  return { service: withSpecVersions(service, { SpecVersion, PreviousSpecVersion, SpecBackAt }), row };
 }
 
-function withSpecVersions(service: Service, SpecVersion: number, previous: number | undefined): Service {
-  const { PreviousSpecVersion: _given, ...rest } = service.Internal;
-  const versions = { SpecVersion, ...(previous === undefined ? {} : { PreviousSpecVersion: previous }) };
+interface SpecVersions {
+  readonly SpecVersion: number;
+  readonly PreviousSpecVersion?: number | undefined;
+  readonly SpecBackAt?: number | undefined;
+}
+
+function withSpecVersions(service: Service, { SpecVersion, PreviousSpecVersion, SpecBackAt }: SpecVersions): Service {
+  const { PreviousSpecVersion: _previous, SpecBackAt: _back, ...rest } = service.Internal;
+  const versions = {
+    SpecVersion,
+    ...(PreviousSpecVersion !== undefined && { PreviousSpecVersion }),
+    ...(SpecBackAt !== undefined && { SpecBackAt }),
+  };
   return { ...service, Internal: { ...rest, ...versions } };
 }

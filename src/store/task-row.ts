@@ -57,8 +57,8 @@ function inShape(Slot: number, { ID, CreatedAt, ServiceID }: Identity, written: 
 
 /** The internal part of a task at another revision, its observed state reached at `AppliedAt`; of one shape for most tasks. */
 export function internalRow(internal: TaskInternal, Revision: number, AppliedAt: number): TaskInternal {
-  const { SpecVersion, StartAt, StartAfter, StartBy, HasSlot, LeaveBy, ByUpdate, Attachment } = internal;
-  if ((StartAt ?? StartAfter ?? StartBy ?? HasSlot ?? LeaveBy ?? ByUpdate ?? Attachment) === undefined)
-    return { Revision, SpecVersion, AppliedAt };
-  return { ...internal, Revision, AppliedAt };
+  const { SpecVersion, RanSince, StartAt, StartAfter, StartBy, HasSlot, LeaveBy, ByUpdate, Attachment } = internal;
+  if ((StartAt ?? StartAfter ?? StartBy ?? HasSlot ?? LeaveBy ?? ByUpdate ?? Attachment) !== undefined)
+    return { ...internal, Revision, AppliedAt };
+  return RanSince === undefined ? { Revision, SpecVersion, AppliedAt } : { Revision, SpecVersion, AppliedAt, RanSince };
 }

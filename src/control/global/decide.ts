@@ -19,8 +19,10 @@ export function decideOnChangedNode(
 ): readonly Transaction[] {
   const decided = decideOnNode(view, service, node, tasks, context);
   const live = tasks.filter(isLive);
-  if (decided.length > 0 || live.length === 0 || isOpen(service) || !mayRunGlobal(service, node)) return decided;
-  if (!live.every((task) => isDirty(view, service, task))) return [];
+  if (decided.length > 0 || isOpen(service) || !mayRunGlobal(service, node)) return decided;
+  const result = live.length > 0 ? undefined : resultOf(view, service, tasks);
+  const occupants = result === undefined ? live : [result];
+  if (occupants.length === 0 || !occupants.every((task) => isDirty(view, service, task))) return [];
   // No roll-out watches it, which start-first would need to stop the old one.
   const place: Place = { kind: 'node', nodeId: node.ID };
   return [replaceSlot(view, { service, place, tasks, order: 'stop-first' }, context)];

@@ -1,7 +1,16 @@
-import { isTerminal, restartPolicy, type Service, type Task, taskHistoryLimit } from '../../model/index.ts';
+import { isJob, isTerminal, restartPolicy, type Service, type Task, taskHistoryLimit } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
-import { countedAttempts } from '../restart/index.ts';
-import { isAssigned, isLive, isYounger, newestOf, type Place, tasksOfPlace, taskUnchanged } from '../tasks/index.ts';
+import { completionOf, countedAttempts, lastOf } from '../restart/index.ts';
+import {
+  isAssigned,
+  isLive,
+  isOfSpec,
+  isYounger,
+  newestOf,
+  type Place,
+  tasksOfPlace,
+  taskUnchanged,
+} from '../tasks/index.ts';
 
 /** Whether a task is to vanish as soon as nothing of it runs: it was removed, or its service was. */
 export function isUnwanted(view: View, task: Task): boolean {
@@ -23,12 +32,25 @@ export function surplusHistory(view: View, service: Service, place: Place): read
   if (limit < 0) return [];
   const surplus = tasks.length - limit;
   if (surplus <= 0) return [];
-  const result = tasks.some(isLive) ? undefined : newestOf(tasks);
+  const witness = witnessOf(service, tasks);
   const counted = maxAttempts > 0 ? countedAttempts(service, tasks, maxAttempts) : undefined;
   return tasks
-    .filter((task) => task !== result && isPast(task) && counted?.has(task) !== true)
+    .filter((task) => task !== witness && isPast(task) && counted?.has(task) !== true)
     .sort((a, b) => (maxAttempts > 0 ? 0 : a.Internal.AppliedAt - b.Internal.AppliedAt) || (isYounger(a, b) ? 1 : -1))
     .slice(0, surplus);
+}
+
+/**
+ * The task that stays whatever the limit, for it says that nothing more is to be made there: a job's completion, the last of a slot that has
+ * finished, or the one that a roll-out tried in vain beside the task that still runs.
+ */
+function witnessOf(service: Service, tasks: readonly Task[]): Task | undefined {
+  const completion = isJob(service.Spec) ? completionOf(service, tasks) : undefined;
+  if (completion !== undefined) return completion;
+  const live = tasks.filter(isLive);
+  if (live.length === 0) return lastOf(service, tasks);
+  const tried = newestOf(tasks.filter((task) => task.Internal.ByUpdate === true && isOfSpec(service, task)));
+  return tried !== undefined && live.some((task) => isYounger(tried, task)) ? tried : undefined;
 }
 
 export function remove(task: Task): Transaction {

@@ -27,7 +27,7 @@ import {
 import { type Decision, settled } from '../worklist.ts';
 import { mayRunGlobal } from './global-node.ts';
 import { decideLeaving, decideStaying, hasSuccessor } from './leave.ts';
-import { specOf, wantsRestart } from './policy.ts';
+import { completionOf, specOf, wantsRestart } from './policy.ts';
 
 /** Least delay after the second rejection in a row, ms: a person does not notice it, the log does. */
 const REJECTED_AGAIN_DELAY_MS = 1_000;
@@ -101,10 +101,9 @@ function notBefore(hold: Hold | undefined, task: Task, { now }: LoopContext): Ho
   return { ...hold, startAt };
 }
 
-/** Whether the task that this one was to repeat came to its end after all, when it had been told to stop already: a job counts it. */
+/** Whether a task that this one was to repeat came to its end after all, when it had been told to stop already: a job counts it. */
 function isDoneBefore(view: View, service: Service, task: Task): boolean {
-  const before = task.Internal.StartAfter === undefined ? undefined : view.get('task', task.Internal.StartAfter);
-  return isJob(service.Spec) && before?.Status.State === 'complete' && isOfRun(service, before);
+  return isJob(service.Spec) && completionOf(service, tasksOfPlace(view, service.ID, placeOf(task))) !== undefined;
 }
 
 function startHeld(view: View, service: Service, task: Task, { now }: LoopContext): Decision {

@@ -6,4 +6,4 @@
 export { decideRestart, isLost } from './decide.ts';
 export { belongsOn, mayRunGlobal } from './global-node.ts';
 export { restartLoop } from './loop.ts';
-export { countedAttempts, isResult, resultOf, specOf, wantsRestart } from './policy.ts';
+export { completionOf, countedAttempts, isResult, lastOf, resultOf, specOf, wantsRestart } from './policy.ts';

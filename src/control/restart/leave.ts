@@ -6,6 +6,7 @@ import {
   createTask,
   desire,
   isDirty,
+  isLeaving,
   isLive,
   isYounger,
   newestOf,
@@ -109,7 +110,7 @@ function wait(task: Task, leaveBy: Instant, reason: string | undefined): Decisio
 /** What keeps the replacement from running: what it says itself, else what the one before it ended of. */
 function reasonOf(slot: readonly Task[], task: Task, others: readonly Task[]): string | undefined {
   const last = newestOf(others);
-  if (last?.Status.Err !== undefined) return `task ${last.ID}: ${last.Status.Err}`;
+  if (last?.Status.Err !== undefined && !isLeaving(last)) return `task ${last.ID}: ${last.Status.Err}`;
   const ended = newestOf(slot.filter((other) => isTerminal(other.Status.State) && isYounger(other, task)));
   return ended?.Status.Err === undefined ? undefined : `task ${ended.ID}: ${ended.Status.Err}`;
 }

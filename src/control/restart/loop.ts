@@ -1,4 +1,13 @@
-import { isTerminal, type Node, type NodeId, type Task, type TaskId } from '../../model/index.ts';
+import {
+  isTerminal,
+  type Node,
+  type NodeId,
+  type Service,
+  type ServiceId,
+  type Task,
+  type TaskId,
+  unreachableTimeoutMs,
+} from '../../model/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
 import type { Loop, LoopContext } from '../loop.ts';
 import { eachInSteps } from '../steps.ts';
@@ -25,6 +34,8 @@ export function restartLoop(): Loop {
   /** Tasks whose end others may wait for. */
   const ended = new Worklist<TaskId>('restart');
   const nodes = new Worklist<NodeId>('restart');
+  /** Services that wait for their unreachable tasks less long than they did. */
+  const impatient = new Worklist<ServiceId>('restart');
   /** Tasks that wait for another of their slot before they leave their drained node. */
   const leaving = new Map<SlotKey, Task>();
 
@@ -54,6 +65,8 @@ export function restartLoop(): Loop {
       markLeaving(changed);
     if (changed.table === 'node' && isLost(changed.after) && becameLost(changed.before, changed.after))
       nodes.mark(changed.id as NodeId);
+    if (changed.table === 'service' && losesPatience(changed.before, changed.after))
+      impatient.mark(changed.id as ServiceId);
     if (changed.table !== 'task') return;
     if (changed.after === undefined) ended.mark(changed.id as TaskId);
     else markTask(changed.after);
@@ -68,6 +81,15 @@ export function restartLoop(): Loop {
   const followUp = (view: View, id: TaskId): Decision => {
     for (const waiting of view.tasksWaitingFor(id)) if (waiting.DesiredState === 'ready') tasks.mark(waiting.ID);
     return settled;
+  };
+
+  const markUnreachable = (view: View, id: ServiceId): Decision => {
+    let walked = 0;
+    for (const task of view.tasksOfService(id)) {
+      walked++;
+      if (isLive(task) && task.NodeID !== undefined && isLost(view.get('node', task.NodeID))) tasks.mark(task.ID);
+    }
+    return { transactions: [], walked };
   };
 
   const loseNode = (view: View, id: NodeId, context: LoopContext): Decision => {
@@ -115,7 +137,7 @@ export function restartLoop(): Loop {
   return {
     name: 'restart',
     start(view) {
-      for (const list of [tasks, ended, nodes, leaving]) list.clear();
+      for (const list of [tasks, ended, nodes, impatient, leaving]) list.clear();
       return begin(view);
     },
     mark(commit) {
@@ -126,12 +148,18 @@ export function restartLoop(): Loop {
       nodes.decide(context, out, (id) => loseNode(view, id, context));
       if (out.length > 0) return out;
       ended.decide(context, out, (id) => followUp(view, id));
+      impatient.decide(context, out, (id) => markUnreachable(view, id));
       const decided = new Set<SlotKey>();
       tasks.decide(context, out, (id) => decide(view, id, context, decided));
       return out;
     },
-    nextDeadline: () => earliest(tasks.nextDeadline(), ended.nextDeadline(), nodes.nextDeadline()),
+    nextDeadline: () => earliest(...[tasks, ended, nodes, impatient].map((list) => list.nextDeadline())),
   };
+}
+
+function losesPatience(before: Service | undefined, after: Service | undefined): boolean {
+  if (before === undefined || after === undefined || before.Spec.Labels === after.Spec.Labels) return false;
+  return unreachableTimeoutMs(after.Spec) < unreachableTimeoutMs(before.Spec);
 }
 
 function becameLost(before: Node | undefined, after: Node | undefined): boolean {

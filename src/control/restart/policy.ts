@@ -3,16 +3,17 @@ import {
   isJob,
   isTerminal,
   restartPolicy,
+  runningSince,
   type Service,
   type Task,
   type TaskSpec,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { isOfSpec, isYounger, newestOf, placeOf, tasksOfPlace } from '../tasks/index.ts';
+import { isOfRun, isYounger, newestOf, placeOf, tasksOfPlace } from '../tasks/index.ts';
 
 /**
  * Whether the policy of the task's own spec asks for another attempt (Swarm's restart supervisor). What counts against
- * `MaxAttempts` is read from the slot's retained tasks of the same template, made since the service's spec was accepted: all but
+ * `MaxAttempts` is read from the slot's retained tasks of the same template, made since that became the service's: all but
  * the first and those of roll-outs are restarts; on a node of a global service only those that follow one that ended by itself, for
  * the others came with the node's return. Each run of a job counts for itself. So a new leader knows as much as the one before it;
  * the reaper keeps enough.
@@ -56,9 +57,14 @@ function restartsAmong(service: Service, slot: readonly Task[], task: Task): rea
   const isOnNode = placeOf(task).kind === 'node';
   return attempts.flatMap((attempt, at) => {
     const before = attempts[at - 1];
-    if (before === undefined || attempt.Internal.ByUpdate === true || !isOfSpec(service, attempt)) return [];
+    if (before === undefined || attempt.Internal.ByUpdate === true || !isOfTemplateNow(service, attempt)) return [];
     return isOnNode && !endedByItself(before) ? [] : [{ attempt, before }];
   });
+}
+
+/** A change of labels or replicas gives no slot new attempts; a template that comes back has all of them again. */
+function isOfTemplateNow({ Internal }: Service, { Version }: Task): boolean {
+  return Version.Index === 0 || Version.Index > (Internal.SpecBackAt ?? Internal.SpecVersion);
 }
 
 function isOfRunOf(task: Task, other: Task): boolean {
@@ -81,14 +87,15 @@ export function resultOf(view: View, service: Service, tasks: readonly Task[]): 
   return isResult(view, service, last) ? last : undefined;
 }
 
-/** The newest task of a slot, or the one that it was to replace: a start-first roll-out that was taken back ends before what it found. */
-function lastOf(service: Service, tasks: readonly Task[]): Task | undefined {
+/** The newest task of a slot, or the one that it was to replace: a roll-out or drain that starts first and was taken back ends before what it found. */
+export function lastOf(service: Service, tasks: readonly Task[]): Task | undefined {
   const kept = tasks.filter((task) => task.DesiredState !== 'remove');
   const newest = newestOf(kept);
   if (newest === undefined || endedByItself(newest)) return newest;
   const isOfVersion = ({ Internal }: Task) => Internal.SpecVersion === service.Internal.SpecVersion;
-  if (isOfVersion(newest)) return newest;
-  const before = newestOf(kept.filter(isOfVersion));
+  const wasInVain = placeOf(newest).kind === 'slot' && runningSince(newest) === undefined;
+  if (isOfVersion(newest) && !wasInVain) return newest;
+  const before = newestOf(kept.filter((task) => task !== newest && isOfVersion(task)));
   const madeAt = instantOf(newest.CreatedAt) ?? 0;
   return before !== undefined && endedByItself(before) && before.Internal.AppliedAt > madeAt ? before : newest;
 }
@@ -100,6 +107,11 @@ function lastOf(service: Service, tasks: readonly Task[]): Task | undefined {
 export function isResult(view: View, service: Service, last: Task): boolean {
   if (placeOf(last).kind === 'node' && !endedByItself(last)) return false;
   return !wantsRestart(view, service, last);
+}
+
+/** The task by which a job has done its work in a place, in its present run. */
+export function completionOf(service: Service, tasks: readonly Task[]): Task | undefined {
+  return tasks.find((task) => task.Status.State === 'complete' && isOfRun(service, task));
 }
 
 /** The spec that the task was made from; the service's, should its template be gone. */

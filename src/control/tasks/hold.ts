@@ -1,5 +1,5 @@
 import type { Instant } from '../../base/index.ts';
-import { isTerminal, type Node, type Task } from '../../model/index.ts';
+import { compareStates, isTerminal, type Node, type Task } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import type { Hold } from './new-task.ts';
 import { isAssigned, newestOf } from './slot.ts';
@@ -27,7 +27,9 @@ export function holdFor(view: View, task: Task, now: Instant, delayMs: number): 
 
 /** What the first task of a place in this spec or run waits for: whatever is there still, as a replacement does. */
 export function holdForLast(view: View, tasks: readonly Task[], now: Instant): Hold | undefined {
-  const last = newestOf(tasks);
+  // Behind one that was given up before its start an older one may still be stopping.
+  const started = tasks.filter((task) => compareStates(task.Status.State, 'starting') >= 0 && mayStillRun(view, task));
+  const last = newestOf(started) ?? newestOf(tasks);
   return last === undefined ? undefined : holdFor(view, last, now, 0);
 }
 

@@ -1,6 +1,7 @@
 import {
   type DesiredState,
   type Node,
+  observedAt,
   type Service,
   type Task,
   type TaskStatus,
@@ -52,11 +53,10 @@ export function observe(
 ): Task {
   const { Err: _old, ...kept } = task.Status;
   const { Err, ...seen } = status;
-  const AppliedAt = seen.State === task.Status.State ? task.Internal.AppliedAt : context.now;
   return {
     ...task,
     Status: { ...kept, ...seen, ...(Err === undefined ? {} : { Err }), Timestamp: timestampOf(context.now) },
-    Internal: { ...task.Internal, AppliedAt },
+    Internal: observedAt(task, seen.State, context.now),
   };
 }
 

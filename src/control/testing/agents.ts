@@ -1,5 +1,13 @@
 import type { Cancel } from '../../base/index.ts';
-import { type NodeId, type Task, type TaskId, type TaskState, taskStateOrder, timestamp } from '../../model/index.ts';
+import {
+  type NodeId,
+  observedAt,
+  type Task,
+  type TaskId,
+  type TaskState,
+  taskStateOrder,
+  timestamp,
+} from '../../model/index.ts';
 import type { Commit } from '../../store/index.ts';
 import type { World } from './world.ts';
 
@@ -103,7 +111,7 @@ export class FakeAgents {
     const object: Task = {
       ...task,
       Status: { Timestamp: timestamp(now), State: state, Message: state },
-      Internal: { ...task.Internal, AppliedAt: now },
+      Internal: observedAt(task, state, now),
     };
     this.#world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'task', object }] }]);
   }

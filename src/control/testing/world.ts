@@ -130,6 +130,26 @@ export class World {
     });
   }
 
+  /** Its machine stands still, and the managers have noticed. */
+  loseNode(id: NodeId): void {
+    this.agents.powerOff(id);
+    this.setState(id, 'down');
+  }
+
+  setHistoryLimit(TaskHistoryRetentionLimit: number): void {
+    const cluster = this.store.cluster();
+    assert(cluster !== undefined, 'a world has a cluster');
+    const object = { ...cluster, Spec: { ...cluster.Spec, Orchestration: { TaskHistoryRetentionLimit } } };
+    this.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'cluster', object }] }]);
+  }
+
+  /** The first live task of a service, which has a node. */
+  placed(id: ServiceId): Task & { readonly NodeID: NodeId } {
+    const [task] = this.live(id);
+    assert(task?.NodeID !== undefined, 'the service has a task on a node', { id });
+    return { ...task, NodeID: task.NodeID };
+  }
+
   removeNode(id: NodeId): void {
     const rests = restOf(this.store, this.node(id).Internal.Attachments ?? [], this.clock.now());
     this.apply([

@@ -4,7 +4,7 @@ import type { Transaction, View } from '../../store/index.ts';
 import type { LoopContext } from '../loop.ts';
 import { isDirty, isLive, parseSlotKey, tasksOfPlace } from '../tasks/index.ts';
 import { type Decision, earliest, MAX_CHANGES_PER_ACT, settled } from '../worklist.ts';
-import { isNoted, reactTo, reactToLate, takeFailures } from './failure.ts';
+import { bearsAll, isNoted, reactTo, reactToLate, takeFailures } from './failure.ts';
 import type { Pace } from './pace.ts';
 import { finishSlot, replaceSlot, rolloutPolicy } from './replace-slot.ts';
 import type { Rollout } from './rollout.ts';
@@ -23,6 +23,8 @@ export function decideUpdate(view: View, service: Service, rollout: Rollout, con
   if (reaction !== undefined) return { transactions: [reaction], more: true };
   const dirty = rollout.waiting.size + rollout.handovers.size;
   const begun = isRolling(service) && isTakenUp(service);
+  const isOver = !isRolling(service) && isTakenUp(service) && service.UpdateStatus !== undefined;
+  if (isOver && rollout.waiting.size === 0) return { transactions: finishSlots(view, service, rollout) };
   if (!begun && dirty > 0) {
     const slots = [...finishSlots(view, service, rollout), ...replaceSlots(view, service, rollout, dirty, context)];
     return { transactions: [begin(service, dirty, context), ...slots] };
@@ -42,7 +44,8 @@ export function decideUpdate(view: View, service: Service, rollout: Rollout, con
     ...finishSlots(view, service, rollout),
     ...replaceSlots(view, service, rollout, slots, context),
   ];
-  if (transactions.length > 0 || dirty > 0) return { transactions, again: earliest(delayed, pace.nextDue) };
+  const open = rollout.waiting.size + (bearsAll(service) ? 0 : rollout.unwatched.size);
+  if (transactions.length > 0 || open > 0) return { transactions, again: earliest(delayed, pace.nextDue) };
   const completeAt = endOfWatch(service, pace);
   if (completeAt === undefined || context.now < completeAt)
     return { transactions, again: earliest(delayed, completeAt, pace.nextDue) };

@@ -1,10 +1,9 @@
-import type { Instant } from '../../base/index.ts';
 import {
   formatDuration,
-  instantOf,
   isTerminal,
   nanosecondsOf,
   restartPolicy,
+  runningSince,
   type Service,
   type Task,
   type TaskId,
@@ -13,39 +12,25 @@ import {
 import type { Changed, Transaction, View } from '../../store/index.ts';
 import type { LoopContext } from '../loop.ts';
 import { specOf } from '../restart/index.ts';
-import { isLive, isOfSpec, slotKeyOf } from '../tasks/index.ts';
+import { isLive, isOfSpec, newestOf, placeOf, tasksOfPlace } from '../tasks/index.ts';
 import { rolloutPolicy } from './replace-slot.ts';
 import type { Rollout } from './rollout.ts';
 import { pause, recordFailures, rollBack, withFailures } from './status.ts';
+import { taskOnTrial } from './trial.ts';
 
-/** A task of a roll-out that ended by itself. */
-export interface Ended {
-  readonly task: Task;
-  /** Store time when it was seen running, as far as the commit tells. */
-  readonly runningAt: Instant | undefined;
-}
-
-/** What a commit says of the end of a task that a roll-out made and that was still wanted. */
-export function endedIn(changed: Changed): Ended | undefined {
+/** The task that a commit says has ended while it was still wanted. */
+export function endedIn(changed: Changed): Task | undefined {
   if (changed.table !== 'task') return undefined;
   const { before, after } = changed;
-  if (before === undefined || after?.Internal.ByUpdate !== true || !isLive(after)) return undefined;
-  if (!isTerminal(after.Status.State) || isTerminal(before.Status.State)) return undefined;
-  return { task: after, runningAt: before.Status.State === 'running' ? before.Internal.AppliedAt : undefined };
+  if (before === undefined || after === undefined || !isLive(after)) return undefined;
+  return isTerminal(after.Status.State) && !isTerminal(before.Status.State) ? after : undefined;
 }
 
-/**
- * Those of a slot's tasks that a roll-out made and that ended while nobody led. When they began to run is not in the store any more, so the time from
- * their start counts: it is the longer one, so none is counted that would not have been.
- */
-export function endedUnseen(tasks: readonly Task[]): readonly Ended[] {
-  const ended: Ended[] = [];
-  for (const task of tasks) {
-    if (task.Internal.ByUpdate !== true || task.DesiredState === 'remove' || !isTerminal(task.Status.State)) continue;
-    if (task.Status.State === 'shutdown') continue;
-    ended.push({ task, runningAt: task.Internal.StartAt ?? instantOf(task.CreatedAt) });
-  }
-  return ended;
+/** Those of a slot's tasks that may have ended by themselves while nobody led. */
+export function endedUnseen(tasks: readonly Task[]): readonly Task[] {
+  return tasks.filter(
+    ({ DesiredState, Status: { State } }) => DesiredState !== 'remove' && isTerminal(State) && State !== 'shutdown',
+  );
 }
 
 /**
@@ -56,15 +41,24 @@ export function takeFailures(view: View, service: Service, rollout: Rollout): Ta
   if (rollout.ended.length === 0) return [];
   const { monitorMs } = rolloutPolicy(service);
   const known = new Set(service.Internal.Rollout?.Failed);
-  const failed = rollout.ended.filter(({ task, runningAt }) => {
+  const failed = rollout.ended.filter((task) => {
     if (!isOfSpec(service, task) || known.has(task.ID) || isGoodEnd(view, service, task)) return false;
-    const since = rollout.pace.reachedAt(slotKeyOf(task), task.ID) ?? runningAt;
+    const since = runningSince(task);
     if (since !== undefined && task.Internal.AppliedAt - since > monitorMs) return false;
+    if (!isOnTrial(view, service, task)) return false;
     known.add(task.ID);
     return true;
   });
   rollout.ended = bearsAll(service) ? [] : failed;
-  return failed.map(({ task }) => task.ID);
+  return failed.map(({ ID }) => ID);
+}
+
+/** What the restart policy makes after it is not, as in Swarm. */
+function isOnTrial(view: View, service: Service, task: Task): boolean {
+  if (task.Internal.ByUpdate === true) return true;
+  const slot = tasksOfPlace(view, service.ID, placeOf(task)).filter((other) => isOfSpec(service, other));
+  const made = newestOf(slot.filter(({ Internal }) => Internal.ByUpdate === true));
+  return made !== undefined && taskOnTrial(made, slot, view).ID === task.ID;
 }
 
 /** A task that runs to completion and did: its policy does not start it again after exit 0. Swarm counts that as a failure. */
@@ -73,7 +67,7 @@ function isGoodEnd(view: View, service: Service, task: Task): boolean {
 }
 
 /** Whether no number of failures leads to anything: then none is written down. */
-function bearsAll(service: Service): boolean {
+export function bearsAll(service: Service): boolean {
   const { failureAction, maxFailureRatio } = rolloutPolicy(service);
   return failureAction === 'continue' || maxFailureRatio >= 1;
 }

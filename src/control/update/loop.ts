@@ -86,9 +86,8 @@ export function updateLoop(): Loop {
     const decision = isPaused(service)
       ? finishHandovers(view, service, rollout, context.committed ?? view)
       : decideUpdate(view, service, rollout, context);
-    const goesOn = isPaused(service)
-      ? rollout.handovers.size > 0
-      : isRolling(service) || decision.transactions.length > 0;
+    const goesOn =
+      rollout.handovers.size > 0 || (!isPaused(service) && (isRolling(service) || decision.transactions.length > 0));
     if (goesOn) rollouts.set(id, rollout);
     else if (isLarge(service) && rollout.isSettled) settledAt.set(id, service.Internal.SpecVersion);
     return { ...decision, walked };

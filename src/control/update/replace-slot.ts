@@ -15,9 +15,11 @@ import {
   taskUnchanged,
 } from '../tasks/index.ts';
 
-/** The settings that the service's roll-out follows now: the roll-back's while it rolls back. */
+/** The settings that the service's roll-out follows now: the roll-back's from its start on, also for the hand-overs that it leaves open. */
 export function rolloutPolicy(service: Service) {
-  return service.UpdateStatus?.State === 'rollback_started' ? rollbackPolicy(service.Spec) : updatePolicy(service.Spec);
+  return service.UpdateStatus?.State.startsWith('rollback_') === true
+    ? rollbackPolicy(service.Spec)
+    : updatePolicy(service.Spec);
 }
 
 export interface Replacement {

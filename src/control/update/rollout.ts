@@ -1,5 +1,4 @@
-import type { Instant } from '../../base/index.ts';
-import { compareStates, isTerminal, type Service, type Task, updateDeadlineMs } from '../../model/index.ts';
+import { isTerminal, type Service, type Task, updateDeadlineMs } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { mayRunGlobal, resultOf } from '../restart/index.ts';
 import {
@@ -14,10 +13,11 @@ import {
   slotKeyOf,
   tasksOfPlace,
 } from '../tasks/index.ts';
-import { type Ended, endedUnseen } from './failure.ts';
+import { endedUnseen } from './failure.ts';
 import { Pace } from './pace.ts';
 import { rolloutPolicy } from './replace-slot.ts';
 import { isRolling } from './status.ts';
+import { reachedBy, taskOnTrial } from './trial.ts';
 
 /**
  * Where a roll-out stands, slot by slot: private to the leader and read from the store, whole when the spec is new, part by part, then
@@ -30,13 +30,15 @@ export class Rollout {
   /** Tasks that were looked at to read all. */
   tasks = 0;
   /** Tasks that ended and were not judged yet, or failed and are not recorded as failures yet. */
-  ended: Ended[] = [];
+  ended: Task[] = [];
   /** Slots to be replaced, lowest first. */
   readonly waiting = new Set<SlotKey>();
   /** Slots that stay with an older spec: on paused nodes, or since a new task failed there. */
   readonly behind = new Set<SlotKey>();
   /** Slots with several live tasks. */
   readonly handovers = new Set<SlotKey>();
+  /** Those of them in which the roll-out made no task. The others are over for it once that has run or failed, though the old one stays until a new one runs. */
+  readonly unwatched = new Set<SlotKey>();
   /** The new tasks and when the next may follow. */
   readonly pace: Pace;
   /** Hand-overs in which something changed. */
@@ -94,7 +96,7 @@ export class Rollout {
 
   #read(view: View, service: Service, key: SlotKey, tasks: readonly Task[]): void {
     this.#evaluate(view, service, key, tasks);
-    if (isRolling(service)) this.ended.push(...endedUnseen(tasks));
+    if (isRolling(service)) this.ended.push(...endedUnseen(tasks.filter((task) => isOfSpec(service, task))));
   }
 
   touch(key: SlotKey): void {
@@ -119,7 +121,7 @@ export class Rollout {
 
   #evaluate(view: View, service: Service, key: SlotKey, tasks: readonly Task[], committed = view): void {
     const wasActive = this.pace.forget(key);
-    for (const slots of [this.waiting, this.behind, this.handovers, this.#news]) slots.delete(key);
+    for (const slots of [this.waiting, this.behind, this.handovers, this.unwatched, this.#news]) slots.delete(key);
     // One that leaves a drained node goes by itself; its replacement has the slot.
     const live = tasks.filter((task) => isLive(task) && !isLeaving(task));
     const result = live.length > 0 ? undefined : resultOf(view, service, tasks);
@@ -128,31 +130,27 @@ export class Rollout {
     const made = newestOf(tasks.filter((task) => task.Internal.ByUpdate === true && isClean(task)));
     // Given up with its node, it takes its share until that is committed: see `reachedBy`.
     const mayStay = wasActive && made !== undefined && !isLive(made) && isLive(committed.get('task', made.ID) ?? made);
-    if (occupants.length === 0 && !mayStay) return;
-    if (made !== undefined && (mayStay || this.pace.isOf(key, made.ID) || wasTried(made, service)))
-      this.pace.follow(key, made, reachedBy(made, live.filter(isClean), committed), wasActive);
+    if (occupants.length === 0 && !mayStay && !tasks.some(isLive)) return;
     const clean = occupants.filter(isClean).length;
+    if (made !== undefined) {
+      const hasHeir = clean > 0 && isOfSpec(service, made);
+      if (mayStay || hasHeir || this.pace.isOf(key, made.ID) || wasTried(made, service))
+        this.pace.follow(
+          key,
+          made,
+          reachedBy(taskOnTrial(made, tasks.filter(isClean), committed), committed),
+          wasActive,
+        );
+    }
     if (live.length > 1) {
       this.handovers.add(key);
+      if (made === undefined || !this.pace.isOf(key, made.ID)) this.unwatched.add(key);
       this.#news.add(key);
     } else if (clean === 0 && occupants.length > 0) {
       const isNext = !wasTried(made, service) && mayReplace(view, service, key);
       (isNext ? this.waiting : this.behind).add(key);
     }
   }
-}
-
-/**
- * Since when the task that a roll-out made counts as having run, or failed to. One whose node was lost on the way will never say so:
- * then its replacement counts, and where the restart policy allows none the slot is done with. It is given up once that is committed: the
- * order is dropped when its node is back in that moment.
- */
-function reachedBy(made: Task, clean: readonly Task[], committed: View): Instant | undefined {
-  const isWritten = !isLive(committed.get('task', made.ID) ?? made);
-  const isGivenUp = isWritten && !isLive(made) && !isTerminal(made.Status.State);
-  const heir = isGivenUp ? newestOf(clean) : made;
-  if (heir !== undefined && compareStates(heir.Status.State, 'running') < 0) return undefined;
-  return (heir ?? made).Internal.AppliedAt;
 }
 
 /**

@@ -49,13 +49,16 @@ test('start-first: a new task that fails does not cost the old one', () => {
   expect(world.running(ID)).toHaveLength(1);
 });
 
-test('start-first: a new task that was turned down, and is made again, keeps its slot in the roll-out', () => {
+test('start-first: a new task that was turned down, and is made again, takes its slot over also once the roll-out went on to its end', () => {
   const { world, ID } = settledWorld(1);
   world.agents.behave('web:2', { missing: true });
   world.updateService(ID, toImageWith('web:2', { Order: 'start-first', FailureAction: 'continue' }));
   world.run(30);
-  expect(world.service(ID).UpdateStatus?.State).toBe('updating');
+  expect(world.service(ID).UpdateStatus?.State).toBe('completed');
   expect(world.running(ID)).toHaveLength(1);
+  world.changeLeader();
+  world.run(30);
+  expect(world.service(ID).UpdateStatus?.State).toBe('completed');
   world.agents.behave('web:2', {});
   world.run(60);
   expect(world.service(ID).UpdateStatus?.State).toBe('completed');
@@ -155,4 +158,17 @@ test('start-first: a new task that was given up before it ran, its node being aw
   const { Internal, UpdateStatus } = world.service(service.ID);
   expect(UpdateStatus?.State).toBe('completed');
   expect(world.running(service.ID).map((task) => task.Internal.SpecVersion)).toEqual([Internal.SpecVersion]);
+});
+
+test('a start-first roll-back that is paused leaves the slot the task that runs, whatever order updates have', () => {
+  const world = new World();
+  world.addNodes(2);
+  const { ID } = world.createService(web(2, { RollbackConfig: { Parallelism: 1, Order: 'start-first' } }));
+  world.run(10);
+  world.updateService(ID, toImage('web:2'));
+  world.run(60);
+  world.agents.behave('web:1', { missing: true });
+  world.rollBackService(ID);
+  world.run(60);
+  expect([world.service(ID).UpdateStatus?.State, world.running(ID).length]).toEqual(['rollback_paused', 2]);
 });

@@ -1,5 +1,12 @@
 import { type Clock, type Instant, messageOf, Refusal, Unavailable } from '../../base/index.ts';
-import { compareStates, equalCanonical, type Task, type TaskId, type TaskStatus } from '../../model/index.ts';
+import {
+  compareStates,
+  equalCanonical,
+  observedAt,
+  type Task,
+  type TaskId,
+  type TaskStatus,
+} from '../../model/index.ts';
 import type { Outcome, Transaction, View } from '../../store/index.ts';
 import type { Proposer } from '../proposer.ts';
 import type { ManagerLog } from '../turns.ts';
@@ -174,9 +181,7 @@ function transactionFor(view: View, report: Report, now: Instant): Transaction |
   const task = view.get('task', taskId);
   if (task === undefined || task.NodeID !== session.nodeId || !isNews(task, status)) return undefined;
   if (isSuperseded(view, session)) return undefined;
-  // News of the state that it is in already (a later message, a health report) must not make it look younger.
-  const AppliedAt = status.State === task.Status.State ? task.Internal.AppliedAt : now;
-  const object: Task = { ...task, Status: status, Internal: { ...task.Internal, AppliedAt } };
+  const object: Task = { ...task, Status: status, Internal: observedAt(task, status.State, now) };
   return {
     preconditions: [{ kind: 'revision', table: 'task', id: taskId, revision: task.Internal.Revision }],
     changes: [{ kind: 'put', table: 'task', object }],

@@ -31,6 +31,8 @@ export interface PullCredentials {
 export interface ServiceInternal extends InternalMeta {
   /** With the service's id it names the task template: the log index of the spec that brought it. A later one of the same template keeps it. */
   readonly SpecVersion: number;
+  /** Where that template had given way to another: the log index of the spec that brought it back. */
+  readonly SpecBackAt?: number;
   /** The template that `PreviousSpec` had, for rollback. */
   readonly PreviousSpecVersion?: number;
   readonly Credentials?: PullCredentials;

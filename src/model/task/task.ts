@@ -45,6 +45,8 @@ export interface TaskInternal extends InternalMeta {
   readonly SpecVersion: number;
   /** Store time when the observed state was reached: later news of the same state leave it. Agents' clocks do not decide. */
   readonly AppliedAt: Instant;
+  /** Of one that ran and does no more: store time when it began to. */
+  readonly RanSince?: Instant;
   /** A replacement held at desired `ready`: not started before this store time … */
   readonly StartAt?: Instant;
   /** … nor before this older task of the slot has ended, … */

@@ -1,0 +1,81 @@
+import { expect, test } from 'vitest';
+import type { NodeId, ServiceId } from '../../model/index.ts';
+import { seconds, toImageWith, web } from '../testing/specs.ts';
+import { World } from '../testing/world.ts';
+
+function running(replicas: number, more = {}) {
+  const world = new World();
+  world.addNodes(3);
+  const { ID } = world.createService(web(replicas, more));
+  world.run(10);
+  return { world, ID };
+}
+
+const stateOf = (world: World, id: ServiceId) => world.service(id).UpdateStatus?.State;
+
+test.each([
+  [2, 'rollback_completed'],
+  [48, 'completed'],
+])('a new leader judges a task that crashed after %d s by how long it ran: %s', (ranFor, state) => {
+  const { world, ID } = running(4);
+  world.updateService(
+    ID,
+    toImageWith('web:2', { Parallelism: 1, Delay: seconds(60), Monitor: seconds(5), FailureAction: 'rollback' }),
+  );
+  world.run(2 + ranFor);
+  world.agents.end(world.placed(ID), 1);
+  world.changeLeader();
+  world.run(30);
+  world.changeLeader();
+  world.run(600);
+  expect(stateOf(world, ID)).toBe(state);
+});
+
+const losses: Readonly<Record<string, (world: World, node: NodeId) => void>> = {
+  lost: (world, node) => world.loseNode(node),
+  drained: (world, node) => world.setAvailability(node, 'drain'),
+  'drained under another leader': (world, node) => {
+    world.setAvailability(node, 'drain');
+    world.run(1.5);
+    world.changeLeader();
+  },
+};
+
+test.each(
+  Object.entries(losses),
+)('a new task whose node is %s before it runs is judged by its replacement', (_how, lose) => {
+  const { world, ID } = running(1);
+  world.agents.behave('bad', { missing: true, prepareMs: 20_000 });
+  world.updateService(ID, toImageWith('bad', { Parallelism: 1, FailureAction: 'rollback' }));
+  world.run(2);
+  lose(world, world.placed(ID).NodeID);
+  world.run(600);
+  expect([stateOf(world, ID), world.running(ID).length]).toEqual(['rollback_completed', 1]);
+});
+
+// Found by the simulator, seed 1174.
+test('a new task is watched for the monitor period also while it is about to leave its node', () => {
+  const world = new World();
+  const { ID: node } = world.addNode();
+  const { ID } = world.createService(web(1));
+  world.run(10);
+  world.updateService(ID, toImageWith('web:2', { Order: 'start-first', Monitor: seconds(30) }));
+  world.run(5);
+  world.changeNode(node, (known) => ({ ...known, Spec: { ...known.Spec, Availability: 'drain' } }));
+  world.changeLeader();
+  world.run(5);
+  expect(stateOf(world, ID)).toBe('updating');
+  world.run(30);
+  expect(stateOf(world, ID)).toBe('completed');
+});
+
+test('a slot is tried once, however short its history', () => {
+  const { world, ID } = running(1, { TaskTemplate: { RestartPolicy: { Condition: 'none' } } });
+  world.setHistoryLimit(1);
+  world.agents.behave('bad', { missing: true });
+  world.transcript();
+  world.updateService(ID, toImageWith('bad', { Parallelism: 1, Order: 'start-first', FailureAction: 'continue' }));
+  world.run(60);
+  expect(world.transcript().filter((line) => line.includes('created'))).toHaveLength(1);
+  expect(stateOf(world, ID)).toBe('completed');
+});
