@@ -29,7 +29,12 @@ export type SwarmMembership =
   | { readonly kind: 'inactive' }
   /** Joining, or a manager that is starting or cut off from its cluster. */
   | { readonly kind: 'pending'; readonly nodeId?: NodeId; readonly nodeAddr?: string; readonly isManager?: boolean }
-  | { readonly kind: 'error'; readonly error: string; readonly certificatesExpired?: boolean }
+  | {
+      readonly kind: 'error';
+      readonly error: string;
+      readonly certificatesExpired?: boolean;
+      readonly isManager?: boolean;
+    }
   | { readonly kind: 'locked' }
   | {
       readonly kind: 'active';

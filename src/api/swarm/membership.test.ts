@@ -37,3 +37,13 @@ test.each([
     message: expect.stringContaining(text),
   });
 });
+
+test('one that can not start may have the only state there is', async () => {
+  const swarm = {
+    membership: () => ({ kind: 'error', error: 'port taken', isManager: true }),
+    manager: () => undefined,
+  };
+  // What the refusal asks of both.
+  const leaving = leaveSwarm({ swarm } as unknown as ApiPorts, { query: new URLSearchParams() } as unknown as Exchange);
+  await expect(leaving).rejects.toMatchObject({ code: 'leave-manager' });
+});

@@ -68,8 +68,8 @@ function refuseManager(ports: ApiPorts): void {
   if (view === undefined) {
     const membership = ports.swarm.membership();
     if (membership.kind === 'locked') throw new Refusal('leave-locked');
-    // One that is starting, or cut off, counts for the others all the same.
-    if (membership.kind === 'pending' && membership.isManager === true) throw new Refusal('leave-manager');
+    // One that is starting, can't start or is cut off counts for the others all the same, and may have the only state there is.
+    if ('isManager' in membership && membership.isManager === true) throw new Refusal('leave-manager');
     return;
   }
   const managers = [...view.list('node')].filter((node) => node.ManagerStatus !== undefined);

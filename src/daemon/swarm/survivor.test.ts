@@ -1,4 +1,4 @@
-import { rm } from 'node:fs/promises';
+import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { NodeId } from '../../model/index.ts';
@@ -153,4 +153,18 @@ test('the only manager keeps its log whatever epoch its member file names, and s
 
   await rm(join(swarm, 'log'), { recursive: true });
   expect((await nodes.open('node1')).membership()).toMatchObject({ error: expect.stringContaining('the log is gone') });
+});
+
+test('a manager that can not write down that it goes on alone stays what it was', async () => {
+  const place = ownPlace();
+  const first = await nodes.open('node1');
+  await first.init(initAt(place), signal);
+  await change(first, () => [service('kept')]);
+  const inTheWay = join(nodes.directory, 'node1', 'swarm', '.member.json.new');
+  await expect.poll(() => mkdir(inTheWay).then(() => 'made', String), PATIENCE).toBe('made');
+  await expect(first.forceNewCluster(initAt(place), signal)).rejects.toThrow(/directory/);
+  await expect(first.init(initAt(place), signal)).rejects.toMatchObject({ code: 'already-in-swarm' });
+  await rm(inTheWay, { recursive: true });
+  await first.forceNewCluster(initAt(place), signal);
+  expect(first.manager()?.view().get('service', 'kept')).toBeDefined();
 });

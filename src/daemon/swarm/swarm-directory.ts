@@ -1,9 +1,10 @@
 import { access, mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { messageOf } from '../../base/index.ts';
+import { messageOf, Refusal, Unavailable } from '../../base/index.ts';
 import { replaceFile, syncDirectory } from '../../files/index.ts';
 import { holdsEntries } from '../../wal/index.ts';
 import type { Log } from '../log.ts';
+import { isDiskFull } from './start-retry.ts';
 
 const NAME = 'swarm';
 const MEMBER = 'member.json';
@@ -70,9 +71,17 @@ export class SwarmDirectory {
     const file = join(this.path, ROOM);
     try {
       await replaceFile(file, new Uint8Array(ROOM_BYTES));
+    } catch (error) {
+      throw this.explained(error);
     } finally {
       await rm(file, { force: true });
     }
+  }
+
+  /** The error; of a full disk one that says what to do. */
+  explained(cause: unknown): unknown {
+    if (cause instanceof Refusal || !isDiskFull(cause)) return cause;
+    return new Unavailable('swarm-disk-full', { directory: this.path, cause });
   }
 
   /** From here on the node leaves, whatever happens: the next start goes on with it. */

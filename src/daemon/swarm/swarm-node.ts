@@ -13,7 +13,7 @@ import { type Member, readMember, writeMember } from './member-file.ts';
 import type { MemberReport } from './member-report.ts';
 import { asOfNow } from './moved-member.ts';
 import { describeNew, joinedMember, type NewMember, newSwarm, placeOf, survivorOf } from './new-member.ts';
-import { awaited, isDiskFull, StartRetry } from './start-retry.ts';
+import { awaited, StartRetry } from './start-retry.ts';
 import { SwarmDirectory } from './swarm-directory.ts';
 import { takeDown } from './take-down.ts';
 import { hasSay, isReadyAt, untilSeen } from './until-seen.ts';
@@ -32,14 +32,12 @@ const SAY_TIMEOUT_MS = 15_000;
 /** `swarm leave` answers when nothing is left of the swarm here; after this long it says that it goes on. Below the API's own limit. */
 const LEAVE_TIMEOUT_MS = 15_000;
 
-export type SwarmNodeOptions = MemberContext;
-
 /**
  * This node's place in a swarm: becomes a member, is one again after a restart, and ceases to be one. One of these at a time; what
  * a crash leaves of one, the next start brings to its end (see `SwarmDirectory`).
  */
 export class SwarmNode implements SwarmControl, LogsPort {
-  readonly #options: SwarmNodeOptions;
+  readonly #options: MemberContext;
   readonly #directory: SwarmDirectory;
   readonly #retry: StartRetry;
   readonly #listeners = new Set<(commit: Commit) => void>();
@@ -48,7 +46,8 @@ export class SwarmNode implements SwarmControl, LogsPort {
   #changing: string | undefined;
   #change: Promise<unknown> = Promise.resolve();
   #isStopping = false;
-  #failure: string | undefined;
+  /** One that failed to start counts as a manager unless its member file says otherwise. */
+  #failure: { readonly error: string; readonly isManager?: boolean } | undefined;
   /** What this node knows is locked, and nobody has unlocked it since it started. */
   #isLocked = false;
   /** Of a worker: whether it has had a session with a manager since it was started. */
@@ -56,7 +55,7 @@ export class SwarmNode implements SwarmControl, LogsPort {
   #onConnected: () => void = () => undefined;
   #written: Promise<void> = Promise.resolve();
 
-  private constructor(options: SwarmNodeOptions) {
+  private constructor(options: MemberContext) {
     this.#options = options;
     this.#directory = new SwarmDirectory(options.configuration.stateDirectory);
     this.#retry = new StartRetry(options.clock);
@@ -66,7 +65,7 @@ export class SwarmNode implements SwarmControl, LogsPort {
    * Takes up what the state directory says. State that can't be trusted shows as an error; nothing of it is changed. A disk that is
    * full and a port that is taken show as one too, and are tried again.
    */
-  static async open(options: SwarmNodeOptions): Promise<SwarmNode> {
+  static async open(options: MemberContext): Promise<SwarmNode> {
     const node = new SwarmNode(options);
     await node.#directory.sweep(options.log);
     if (await node.#directory.isLeaving()) node.#goOnLeaving();
@@ -75,7 +74,7 @@ export class SwarmNode implements SwarmControl, LogsPort {
   }
 
   membership(): SwarmMembership {
-    if (this.#failure !== undefined) return { kind: 'error', error: this.#failure };
+    if (this.#failure !== undefined) return { kind: 'error', ...this.#failure };
     if (this.#isLocked) return { kind: 'locked' };
     if (this.#running === undefined) return this.#changing === undefined ? { kind: 'inactive' } : { kind: 'pending' };
     const { member, managers, role } = this.#running;
@@ -116,13 +115,18 @@ export class SwarmNode implements SwarmControl, LogsPort {
       if (running === undefined || cluster === undefined) throw new Refusal('manager-not-ready');
       const epoch = epochAfter(Math.max(cluster.Internal.Epoch, running.member.epoch ?? 0), this.#options.wall.now());
       const { unlockKey } = running;
-      await running.stop();
-      this.#running = undefined;
-      await this.#written;
-      // Whatever happens from here on, the next start goes on with it.
-      await writeMember(this.#directory.memberFile, survivorOf(running.member, init, epoch));
-      await this.#takeUp(unlockKey);
-      if (this.#failure !== undefined) throw new Refusal('swarm-state-unusable', { reason: this.#failure });
+      await this.#directory.checkRoom();
+      try {
+        await running.stop();
+        await this.#written;
+        // Whatever happens from here on, the next start goes on with it.
+        await writeMember(this.#directory.memberFile, survivorOf(running.member, init, epoch));
+      } finally {
+        // As what it was, where that failed: a node that seemed to be in no swarm would begin one over its state.
+        this.#running = undefined;
+        await this.#takeUp(unlockKey);
+      }
+      if (this.#failure !== undefined) throw new Refusal('swarm-state-unusable', { reason: this.#failure.error });
       await this.#untilReady(running.member.nodeId, init, signal);
       return running.member.nodeId;
     });
@@ -231,8 +235,9 @@ export class SwarmNode implements SwarmControl, LogsPort {
 
   /** Rejects for a wrong unlock key alone. */
   async #takeUp(unlockKey?: string): Promise<void> {
+    let member: Member | undefined;
     try {
-      const member = await readMember(this.#directory.memberFile);
+      member = await readMember(this.#directory.memberFile);
       if (member !== undefined) await this.#start(await asOfNow(member, this.#directory, this.#options), { unlockKey });
       else await this.#directory.setAside(this.#options.log);
       this.#failure = undefined;
@@ -246,9 +251,9 @@ export class SwarmNode implements SwarmControl, LogsPort {
         return;
       }
       const missing = awaited(error);
-      this.#failure =
-        missing === undefined ? messageOf(error) : `${messageOf(error)}: this node starts by itself when ${missing}`;
-      this.#options.log.error({ reason: this.#failure }, 'swarm state can not be used');
+      const reason = messageOf(error) + (missing === undefined ? '' : `: this node starts by itself when ${missing}`);
+      this.#failure = { error: reason, isManager: member?.role !== 'worker' };
+      this.#options.log.error({ reason }, 'swarm state can not be used');
       if (missing !== undefined && !this.#isStopping) this.#retry.schedule(() => this.#tryAgain(unlockKey));
     }
   }
@@ -276,8 +281,9 @@ export class SwarmNode implements SwarmControl, LogsPort {
       this.#failure = undefined;
       this.#isLocked = false;
     } catch (error) {
-      this.#failure = `leaving the swarm did not end: ${messageOf(error)}. Run "docker swarm leave --force" again`;
-      this.#options.log.error({ reason: this.#failure }, 'swarm not left');
+      const reason = `leaving the swarm did not end: ${messageOf(error)}. Run "docker swarm leave --force" again`;
+      this.#failure = { error: reason };
+      this.#options.log.error({ reason }, 'swarm not left');
       throw error;
     }
   }
@@ -303,8 +309,7 @@ export class SwarmNode implements SwarmControl, LogsPort {
       } finally {
         await this.#directory.remove(this.#options.clock.now());
       }
-      if (error instanceof Refusal || !isDiskFull(error)) throw error;
-      throw new Unavailable('swarm-disk-full', { directory: this.#directory.path, cause: error });
+      throw this.#directory.explained(error);
     }
   }
 
@@ -347,7 +352,7 @@ export class SwarmNode implements SwarmControl, LogsPort {
       if (this.#running !== running) return;
       this.#running = undefined;
       await running.leave();
-      this.#failure = new Refusal('node-removed').message;
+      this.#failure = { error: new Refusal('node-removed').message };
     };
     // A leave that is under way does the same and more.
     this.#exclusively('leave', stopTasks).catch((error: unknown) =>
