@@ -28,14 +28,16 @@ function factsOf(certificate: string): CertificateFacts {
   return facts;
 }
 
-test('a node keeps the certificate that it has until it shows the new one, whose answer may have been lost', async () => {
+test('a node keeps the certificate that it has until it shows the new one, whichever of the answers it got', async () => {
   const { node, first, renew, isGood } = await scene();
   const lost = await renew(node, first);
   const second = await renew(lost.node, first);
-  expect([first, lost.facts, second.facts].map((facts) => isGood(facts, second.node))).toEqual([true, false, true]);
+  expect([first, lost.facts, second.facts].map((facts) => isGood(facts, second.node))).toEqual([true, true, true]);
+  const kept = certificateSeen(second.node, lost.facts);
+  expect([first, lost.facts, second.facts].map((facts) => isGood(facts, kept))).toEqual([false, true, false]);
   expect(certificateSeen(second.node, first)).toBe(second.node);
   const settled = certificateSeen(second.node, second.facts);
-  expect([first, second.facts].map((facts) => isGood(facts, settled))).toEqual([false, true]);
+  expect([first, lost.facts, second.facts].map((facts) => isGood(facts, settled))).toEqual([false, false, true]);
   expect(certificateSeen(settled, second.facts)).toBe(settled);
 });
 

@@ -5,6 +5,9 @@ import { type CertificateFacts, certificateFacts } from './certificate-facts.ts'
 import { signNodeCertificate } from './node-certificate.ts';
 import { issuerOf } from './trust.ts';
 
+/** Certificates that stay good beside a new one until one of them is seen: as many requests as can be late at other managers. */
+const MAX_UNSEEN = 3;
+
 export interface CertificateWish {
   readonly cluster: Cluster;
   /** As the store has it, or is to have it: one that joins. */
@@ -27,12 +30,17 @@ export async function certify(wish: CertificateWish): Promise<{ readonly certifi
   const identity = { nodeId: node.ID, clusterId: cluster.ID, role: node.Internal.Role };
   const validity = { now, expiryMs: certificateExpiryMs(cluster.Spec), validFrom: beginAfter(node, now) };
   const certificate = await signNodeCertificate(issuerOf(cluster), request, identity, validity);
-  const inUse = shown === undefined ? [] : [entryOf(shown)];
+  const inUse = shown === undefined ? [] : [entryOf(shown), ...unseenAfter(node, shown)];
   const changed = withCertificates(noteRole(node, validity.expiryMs + now), [...inUse, listed(certificate)]);
   if (node.Internal.WantedIssuer === undefined) return { certificate, node: changed };
   // It has one of this root now, whichever it was asked for.
   const { CertIssuerPublicKey: WantedIssuer } = cluster.TLSInfo;
   return { certificate, node: { ...changed, Internal: { ...changed.Internal, WantedIssuer } } };
+}
+
+/** Those that were given for the same one: a request that the node gave up on may be served after the one whose answer it kept. */
+function unseenAfter({ Internal: { Certificates = [] } }: Node, shown: CertificateFacts): readonly NodeCertificate[] {
+  return Certificates[0]?.Fingerprint === shown.fingerprint ? Certificates.slice(1).slice(-MAX_UNSEEN) : [];
 }
 
 /**
@@ -47,14 +55,12 @@ function beginAfter({ Internal: { Certificates = [] } }: Node, now: Instant): In
 }
 
 /**
- * The node once it has shown a certificate that `judgePeer` accepted: those before it are good no more. The same node when there is nothing
+ * The node once it has shown a certificate that `judgePeer` accepted: the others are good no more, unless it is the one that they were given for. The same node when there is nothing
  * to change.
  */
 export function certificateSeen(node: Node, shown: CertificateFacts): Node {
   const { Certificates = [] } = node.Internal;
-  const place = Certificates.findIndex(({ Fingerprint }) => Fingerprint === shown.fingerprint);
-  const isOlder = place >= 0 && place < Certificates.length - 1;
-  return isOlder || (place === 0 && Certificates.length === 1) ? node : withCertificates(node, [entryOf(shown)]);
+  return Certificates[0]?.Fingerprint === shown.fingerprint ? node : withCertificates(node, [entryOf(shown)]);
 }
 
 /** How a node lists a certificate that was made for it; PEM. */

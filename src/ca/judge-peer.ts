@@ -17,7 +17,8 @@ export interface Occasion {
   readonly needs?: NodeRole;
   /**
    * For renewal, and between managers that have no leader yet who could renew: what was off for longer than its certificates live comes
-   * back by them. The handshake has shown that the peer holds the key.
+   * back by them. So does a manager by one from the future, which it gave itself while its clock was wrong. The handshake has shown that
+   * the peer holds the key.
    */
   readonly isExpiryTolerated?: boolean;
   /**
@@ -65,7 +66,7 @@ export type PeerJudgement = AcceptedPeer | PeerRefusal;
  */
 export function judgePeer(shown: ShownCertificate | undefined, store: Register, occasion: Occasion): PeerJudgement {
   if (shown === undefined) return refused('no-node-certificate', undefined, 'it shows no certificate of a node');
-  const { nodeId, clusterId, fingerprint, validFrom, validUntil } = shown;
+  const { nodeId, clusterId, fingerprint, validFrom } = shown;
   const { now, needs, isExpiryTolerated = false, isStoreOld = false } = occasion;
   if (clusterId !== store.cluster()?.ID) {
     return refused('other-cluster', nodeId, `its certificate is of the cluster ${clusterId}`);
@@ -83,11 +84,12 @@ export function judgePeer(shown: ShownCertificate | undefined, store: Register, 
     );
   }
   const times = timeProblem(shown, now);
-  if (times !== undefined && !(times.why === 'expired' && isExpiryTolerated)) {
+  const isTolerated = isExpiryTolerated && (times?.why === 'expired' || role === 'manager');
+  if (times !== undefined && !isTolerated) {
     return refused(times.why, nodeId, times.text);
   }
   if (needs !== undefined && needs !== role) return refused('wrong-role', nodeId, `it is a ${role}, not a ${needs}`);
-  return { isAccepted: true, nodeId, role, mustRenew: role !== shown.role || now > validUntil };
+  return { isAccepted: true, nodeId, role, mustRenew: role !== shown.role || times !== undefined };
 }
 
 /**

@@ -29,6 +29,7 @@ test('pauses between tries that failed grow from seconds to minutes', () => {
 test('besides its age, a certificate is renewed for another role, another root, and a key that was readable', () => {
   const facts: RenewalFacts = {
     now: 5,
+    validFrom: 0,
     renewAt: 9,
     role: { certified: 'worker', told: 'worker' },
     issuer: { shown: 'a', wanted: undefined },
@@ -37,6 +38,7 @@ test('besides its age, a certificate is renewed for another role, another root, 
   expect(renewalReason(facts)).toBeUndefined();
   expect(renewalReason({ ...facts, issuer: { shown: 'a', wanted: 'a' } })).toBeUndefined();
   expect(renewalReason({ ...facts, now: 9 })).toBe('time');
+  expect(renewalReason({ ...facts, now: -1 })).toBe('time');
   expect(renewalReason({ ...facts, role: { certified: 'worker', told: 'manager' } })).toBe('role');
   expect(renewalReason({ ...facts, issuer: { shown: 'a', wanted: 'b' } })).toBe('root');
   expect(renewalReason({ ...facts, isExposed: true })).toBe('exposed-key');

@@ -29,6 +29,8 @@ export interface RenewalFacts {
   readonly now: Instant;
   /** From `renewalTime`. */
   readonly renewAt: Instant;
+  /** Of its certificate: one that was signed by a clock that ran ahead is good nowhere until then. */
+  readonly validFrom: Instant;
   /** What its certificate says, and what a manager said last. */
   readonly role: { readonly certified: NodeRole; readonly told: NodeRole };
   /** `CertIssuerPublicKey` of its certificate, and `WantedIssuer` of its node. */
@@ -39,11 +41,11 @@ export interface RenewalFacts {
 
 /** Why a node needs another certificate now; `undefined` when it does not. */
 export function renewalReason(facts: RenewalFacts): 'role' | 'root' | 'exposed-key' | 'time' | undefined {
-  const { now, renewAt, role, issuer, isExposed } = facts;
+  const { now, renewAt, validFrom, role, issuer, isExposed } = facts;
   if (role.certified !== role.told) return 'role';
   if (issuer.wanted !== undefined && issuer.wanted !== issuer.shown) return 'root';
   if (isExposed) return 'exposed-key';
-  return now >= renewAt ? 'time' : undefined;
+  return now >= renewAt || now < validFrom ? 'time' : undefined;
 }
 
 /** How long to wait after `failures` tries in a row that failed, ms: somewhere in the upper half of the pause. */

@@ -111,7 +111,7 @@ test('a manager that leaves is none for the others either, also one that could n
   await third.stop();
   await writeFile(join(nodes.directory, 'node3', 'swarm', 'agent'), 'not a record of an agent');
   const again = await nodes.open('node3');
-  expect(again.membership()).toMatchObject({ kind: 'error' });
+  expect(again.membership()).toMatchObject({ kind: 'error', isManager: true });
   await again.leave(signal);
   expect(statusOf(second, unusable)).toBeUndefined();
 
@@ -160,6 +160,23 @@ test('a manager that was off for longer than its certificate lives comes back by
   await expect.poll(until, PATIENCE).toBeGreaterThan(wallClock.now());
   const second = await nodes.open('node2');
   await expect.poll(() => joinAs('worker', second, first, place.address).then(() => 'in', String), PATIENCE).toBe('in');
+}, 120_000);
+
+test('a manager whose clock ran ahead, so that its certificate is from the future, comes back once the clock is set', async () => {
+  const { first, third } = await threeManagers();
+  const id = idOf(third);
+  const begins = () => first.manager()?.view().get('node', id)?.Internal.Certificates?.at(-1)?.ValidFrom;
+  await third.stop();
+  const ahead = await nodes.open('node3', { now: () => wallClock.now() + 80 * 24 * 3_600_000 });
+  await expect
+    .poll(() => ahead.report()?.certificateUntil, PATIENCE)
+    .toBeGreaterThan(wallClock.now() + 120 * 24 * 3_600_000);
+  await ahead.stop();
+  expect(begins()).toBeGreaterThan(wallClock.now());
+  const again = await nodes.open('node3');
+  await create(first, 'later');
+  await expect.poll(() => has(again, 'later'), PATIENCE).toBe(true);
+  await expect.poll(begins, PATIENCE).toBeLessThan(wallClock.now());
 }, 120_000);
 
 test('a manager that finds its port taken runs on with the others, and manages again when it is free', async () => {

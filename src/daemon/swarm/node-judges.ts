@@ -15,7 +15,8 @@ export function judgeByStore(store: Register, wall: WallClock, occasion: () => O
     const now = wall.now();
     const { isExpiryTolerated = false, ...more } = occasion();
     const judged = judgePeer(shown, store, { ...more, now, isExpiryTolerated: true });
-    if (judged.isAccepted) return isExpiryTolerated || now <= shown.validUntil ? judged.role : 'expired';
+    const isInTime = shown.validFrom <= now && now <= shown.validUntil;
+    if (judged.isAccepted) return isExpiryTolerated || isInTime ? judged.role : 'expired';
     if (judged.why === 'unknown-node' && shown.isSigned) return 'removed';
     return new Refusal('certificate-refused', { problem: judged.text });
   };

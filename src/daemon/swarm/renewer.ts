@@ -76,6 +76,7 @@ export class Renewer {
     const { facts, tlsInfo } = identity;
     return renewalReason({
       renewAt: this.#dueAt(),
+      validFrom: facts.validFrom,
       now: wall.now(),
       role: { certified: facts.role, told: this.#told?.role ?? facts.role },
       issuer: { shown: tlsInfo?.CertIssuerPublicKey ?? '', wanted: tlsInfo && this.#told?.wantedIssuer },

@@ -8,7 +8,7 @@ import type { Codec } from './codec.ts';
  * What the other side of a connection is, asked anew for each call:
  * - `manager`, `worker`: what the store says of its node now
  * - `removed`: a node of this cluster once; its certificate is good, but nobody knows it any more
- * - `expired`: its certificate was good and has run out
+ * - `expired`: its certificate was good and has run out, or is a manager's and has not begun
  * - `stranger`: it has no certificate
  */
 export type Caller = 'manager' | 'worker' | 'removed' | 'expired' | 'stranger';
