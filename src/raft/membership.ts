@@ -48,9 +48,9 @@ function isSame(one: Configuration, other: Configuration): boolean {
   return String(one.voters) === String(other.voters) && String(one.learners) === String(other.learners);
 }
 
-/** Refuses what would leave the cluster without a majority that can be reached now. */
+/** Refuses what would leave the cluster without a majority that can be reached now, and stores what it is sent. */
 function checkNext(member: Member, leading: Leading, next: Configuration): void {
-  const { id, log } = member;
+  const { log, settings } = member;
   if (next.voters.length === 0) throw new Refusal('voters-none');
   for (const voter of next.voters) {
     if (isVoter(log.configuration, voter)) continue;
@@ -58,8 +58,10 @@ function checkNext(member: Member, leading: Leading, next: Configuration): void 
     const isCaughtUp = isMember(log.configuration, voter) && match > 0 && log.committed - match <= CAUGHT_UP_ENTRIES;
     if (!isCaughtUp) throw new Unavailable('voters-behind', { member: voter, entries: log.committed - match });
   }
-  if (hasQuorum(next, (other) => isActive(member, leading, other))) return;
-  const silent = next.voters.filter((other) => other !== id && !isActive(member, leading, other));
+  const takesPart = (other: MemberId) =>
+    isActive(member, leading, other) && (leading.progress.get(other)?.stalledTicks ?? 0) < settings.electionTicks;
+  if (hasQuorum(next, takesPart)) return;
+  const silent = next.voters.filter((other) => !takesPart(other));
   throw new Refusal('voters-loses-quorum', { silent: silent.join(', '), voters: next.voters.length });
 }
 

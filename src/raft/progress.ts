@@ -44,6 +44,8 @@ export class Progress {
   transfer: SnapshotTransfer | undefined;
   /** Since anything came from this member. A new one begins as if it had spoken: it had no occasion to, but for the last leader. */
   quietTicks = 0;
+  /** For how long it has lacked committed entries and stored none, as with a full disk: heartbeats are answered all the same. */
+  stalledTicks = 0;
   readonly inFlight: InFlight;
 
   constructor(next: number, { inFlightMessages, inFlightBytes }: Settings) {
@@ -58,6 +60,7 @@ export class Progress {
     if (isNews) {
       this.match = match;
       this.hasMoved = true;
+      this.stalledTicks = 0;
       this.next = Math.max(this.next, match + 1);
       this.inFlight.acknowledge(match);
     }

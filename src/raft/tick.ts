@@ -13,7 +13,10 @@ export function tick(member: Member): void {
 }
 
 function tickLeading(member: Member, leading: Leading): void {
-  for (const progress of leading.progress.values()) progress.quietTicks++;
+  for (const progress of leading.progress.values()) {
+    progress.quietTicks++;
+    if (progress.match < member.log.committed) progress.stalledTicks++;
+  }
   if (!hasQuorum(member.log.configuration, (id) => isActive(member, leading, id))) {
     // Some followers may still hear this leader, and as long as they do they elect no other, who could reach a majority.
     follow(member, member.term, undefined);
