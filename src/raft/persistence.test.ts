@@ -26,7 +26,7 @@ describe('what a member promises', () => {
     expect([batches.map(({ number }) => number), released]).toEqual([[1], []]);
     persistence.defer(acknowledgement(1));
     expect(persistence.take(log, 1, '').released).toEqual([]);
-    expect(persistence.persisted(1)).toEqual([acknowledgement(1), acknowledgement(1)]);
+    expect(persistence.persisted(1)).toEqual([acknowledgement(1)]);
     expect(persistence.durableIndex).toBe(1);
   });
 
@@ -88,4 +88,14 @@ test('much at once is written in several batches', () => {
   expect(persistence.writingBytes).toBe(9_000_000);
   expect(persistence.persisted(2)).toEqual([]);
   expect(persistence.persisted(3)).toEqual([acknowledgement(3)]);
+});
+
+test('acknowledgements do not pile up behind a write that hangs', () => {
+  const { log, persistence } = start();
+  log.append(entry(1));
+  for (let heartbeat = 0; heartbeat < 100; heartbeat++) {
+    persistence.defer(acknowledgement(1));
+    persistence.take(log, 1, '');
+  }
+  expect(persistence.persisted(1)).toEqual([acknowledgement(1)]);
 });

@@ -56,13 +56,7 @@ export class Persistence {
 
   /** Keeps a message until all that was changed before it is durable. */
   defer(message: Message): void {
-    const last = this.#waiting.at(-1);
-    // Of several acknowledgements that wait for the same write the highest says it all. It is not always the last: a message may come twice.
-    if (message.kind === 'append-response' && last?.kind === 'append-response' && last.to === message.to) {
-      if (last.term === message.term && last.match > message.match) return;
-      this.#waiting.pop();
-    }
-    this.#waiting.push(message);
+    addTo(this.#waiting, message);
   }
 
   /** The entries from `from` on are not the ones any more that were written, or are being written. */
@@ -101,7 +95,7 @@ export class Persistence {
     this.#handedVote = vote;
     const writing = this.#inFlight.at(-1);
     if (writing === undefined) return { batches, released: waiting };
-    writing.waiting.push(...waiting);
+    for (const message of waiting) addTo(writing.waiting, message);
     return { batches, released: [] };
   }
 
@@ -118,4 +112,17 @@ export class Persistence {
     }
     return released;
   }
+}
+
+/**
+ * Of several acknowledgements that wait for the same write the highest says it all: behind a disk that hangs there is one for each heartbeat. It is
+ * not always the last, for a message may come twice.
+ */
+function addTo(waiting: Message[], message: Message): void {
+  const last = waiting.at(-1);
+  if (message.kind === 'append-response' && last?.kind === 'append-response' && last.to === message.to) {
+    if (last.term === message.term && last.match > message.match) return;
+    waiting.pop();
+  }
+  waiting.push(message);
 }

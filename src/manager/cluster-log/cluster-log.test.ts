@@ -4,6 +4,7 @@ import { nodeObject, put } from '../../store/testing.ts';
 import { SimulatedDisk } from '../../wal/simulated/index.ts';
 import { settle } from '../testing.ts';
 import { encodeMessage } from './message-codec.ts';
+import { ARRIVAL_PATIENCE_MS } from './snapshot-receiver.ts';
 import { TestCluster } from './testing.ts';
 
 const entry = (number: number, text = ''): Uint8Array => {
@@ -303,6 +304,39 @@ test('a member that knows of its removal holds nothing for others any more, also
   await cluster.pass(1_000);
   expect(() => log.changeMembers([{ member: 'n3', part: 'voter' }])).toThrow(/n3/);
   expect(log.status().others.find(({ id }) => id === 'n3')?.match).toBe(0);
+});
+
+test('no voter is removed where a majority would need one whose disk is full', async () => {
+  const cluster = await clusterOf(['n1', 'n2', 'n3']);
+  const { log } = cluster.get('n1');
+  const { disk } = cluster.get('n2');
+  disk.faults = { capacityBytes: disk.usedBytes };
+  for (let number = 1; number <= 100; number++) await cluster.outcome(log.propose(entry(number)));
+  await cluster.pass(3_000);
+  expect(() => log.changeMembers([{ member: 'n3', part: 'none' }])).toThrow(/n2/);
+  disk.faults = {};
+  await cluster.pass(10_000);
+  await cluster.change('n1', 'n3', 'none');
+  expect(log.status().configuration.voters).toEqual(['n1', 'n2']);
+});
+
+test('a snapshot of which nothing comes any more is given up, and takes no room', async () => {
+  const cluster = await clusterOf(['n1', 'n2', 'n3'], { interval: 300, slowFollowers: 2 });
+  cluster.network.cut.add('n3');
+  for (let number = 1; number <= 600; number++) await cluster.outcome(cluster.get('n1').log.propose(entry(number)));
+  const { disk, store } = cluster.get('n3');
+  const isArriving = async () => (await disk.list()).some((name) => name.startsWith('arriving'));
+  cluster.network.cut.clear();
+  let chunks = 0;
+  cluster.network.passes = (_from, to, lane) => to !== 'n3' || lane !== 'bulk' || ++chunks <= 2;
+  await cluster.pass(5_000);
+  expect(await isArriving()).toBe(true);
+  await cluster.pass(ARRIVAL_PATIENCE_MS);
+  expect(await isArriving()).toBe(false);
+  cluster.network.passes = () => true;
+  // The leader asks ever more rarely.
+  await cluster.pass(ARRIVAL_PATIENCE_MS);
+  expect(store.count('node')).toBe(600);
 });
 
 test('a member whose disk is full stops all the same while a snapshot arrives', async () => {

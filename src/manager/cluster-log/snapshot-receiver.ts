@@ -6,6 +6,9 @@ import type { ManagerLog } from '../turns.ts';
 import { markOf } from './records.ts';
 import { Rest } from './rest.ts';
 
+/** For the next chunk, ms: the largest takes half a minute at 1 Mbit/s. Its leader may be gone, and the next one have entries to send instead. */
+export const ARRIVAL_PATIENCE_MS = 120_000;
+
 export interface SnapshotReceiverOptions {
   readonly wal: WriteAheadLog;
   readonly machine: StateMachine;
@@ -43,14 +46,20 @@ class Arrival {
   }
 
   /** The chunks, each told to be stored when the next is asked for. */
-  async *chunks({ onStored, settled }: SnapshotReceiverOptions): AsyncGenerator<Uint8Array> {
+  async *chunks({ clock, onStored, onRefused, settled }: SnapshotReceiverOptions): AsyncGenerator<Uint8Array> {
     while (this.last === undefined) {
       const chunk = this.#waiting.shift();
       if (this.isGivenUp) throw new Unavailable('snapshot-gone', { index: this.snapshot.index });
       if (chunk === undefined) {
+        const cancel = clock.after(ARRIVAL_PATIENCE_MS, () => {
+          if (this.isGivenUp || this.#waiting.length > 0) return;
+          this.giveUp();
+          onRefused();
+        });
         await new Promise<void>((resolve) => {
           this.#wake = resolve;
         });
+        cancel();
         continue;
       }
       yield chunk.bytes;
