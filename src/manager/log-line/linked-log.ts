@@ -140,8 +140,9 @@ export class LinkedLog implements MemberLog {
   #leadsAlone(): boolean {
     if (this.#leadership.now.role !== 'leader' || this.#changes > 0) return false;
     if (this.#failure !== undefined || this.#closing !== undefined) return false;
-    const { voters, outgoingVoters } = this.status().configuration;
-    return voters.length === 1 && outgoingVoters.length === 0;
+    // Learners propose, too.
+    const { voters, outgoingVoters, learners } = this.status().configuration;
+    return voters.length + outgoingVoters.length + learners.length === 1;
   }
 
   close(): Promise<void> {

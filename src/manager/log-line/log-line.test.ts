@@ -240,3 +240,26 @@ test.each([
   expect(three[1]?.log.leadership().leader).toMatch(/n2|n3/);
   expect(two[1]?.log.leadership().leader).toBe('n1');
 });
+
+test('a read of the only voter waits for what a learner was told is written', async () => {
+  const network = new TestNetwork();
+  let busy: PromiseWithResolvers<void> | undefined;
+  const machine = (store: Store) => Object.assign(new StoreMachine(store, nextTurn), { room: () => busy?.promise });
+  const voter = await start(network, 'n1', { machine });
+  await voter.log.opened;
+  await until(() => voter.log.leadership().role === 'leader');
+  const learner = await start(network, 'n2');
+  await learner.log.opened;
+  await voter.log.changeMembers([{ member: 'n2', part: 'learner' }]);
+  await pass(1_000);
+  busy = Promise.withResolvers();
+  const written = learner.log.propose(entry(1));
+  await until(() => learner.store.count('node') === 1);
+  await written;
+  const read = voter.log.readBarrier().then(() => voter.store.count('node'));
+  await pass(TICK_MS);
+  busy.resolve();
+  busy = undefined;
+  await pass(TICK_MS);
+  expect(await read).toBe(1);
+});
