@@ -97,6 +97,7 @@ test('a manager gets a large snapshot over a slow link that output floods, and n
     `${SNAPSHOT_MB} MB over ${LINK_MBIT} Mbit/s in ${seconds.toFixed(1)} s, beside ${megabytes.join(' and ')} MB of output; ` +
       'SNAPSHOT_MB=500 LINK_MBIT=100 is the full one, which takes minutes',
   );
+  for (const { bytes } of floods) expect(bytes()).toBeGreaterThan(1_000_000);
   // The one that was away may look for a leader until it hears of this one.
   expect([await elections(leader), await elections(other)]).toEqual(before);
 }, 900_000);
