@@ -11,10 +11,11 @@ type WallClock = Pick<Clock, 'now'>;
  * store lists, count in full just now.
  */
 export function judgeByStore(store: Register, wall: WallClock, occasion: () => Omit<Occasion, 'now' | 'needs'>): Judge {
-  return (shown) => {
+  return (shown, mustHaveBegun = false) => {
     const now = wall.now();
     const { isExpiryTolerated = false, ...more } = occasion();
-    const judged = judgePeer(shown, store, { ...more, now, isExpiryTolerated: true });
+    const isTooEarly = mustHaveBegun && !isExpiryTolerated && now < shown.validFrom;
+    const judged = judgePeer(shown, store, { ...more, now, isExpiryTolerated: !isTooEarly });
     const isInTime = shown.validFrom <= now && now <= shown.validUntil;
     if (judged.isAccepted) return isExpiryTolerated || isInTime ? judged.role : 'expired';
     if (judged.why === 'unknown-node' && shown.isSigned) return 'removed';
@@ -56,7 +57,7 @@ export function judgeAsNode(
   wall: WallClock,
 ): Judge {
   const byRoot = judgeByRoot(clusterId, wall);
-  return (shown) => {
+  return (shown, mustHaveBegun) => {
     const known = knowledge();
     if (known === undefined) return byRoot(shown);
     const { store, isCurrent, isSettling, sharesLog } = known;
@@ -66,7 +67,7 @@ export function judgeAsNode(
     const judged =
       store === undefined || cluster === undefined
         ? new Unavailable('manager-starting')
-        : judgeByStore(store, wall, occasion)(shown);
+        : judgeByStore(store, wall, occasion)(shown, mustHaveBegun);
     if (isCurrent || judged === 'manager' || byRoot(shown) !== 'manager') return judged;
     const isPromotedAgain = judged === 'worker' && sharesLog?.(shown.nodeId) === true;
     return store === undefined || isPromotedAgain || mayBeNews(shown, store) ? 'manager' : judged;

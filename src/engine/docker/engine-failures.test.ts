@@ -9,7 +9,8 @@ const id = 'c'.repeat(64) as ContainerId;
 const SHORT_MS = 300;
 const short: Deadlines = {
   queryMs: SHORT_MS,
-  showMs: SHORT_MS,
+  // Longer than a query may take: these tests are of an engine that hangs as a whole, not at one container.
+  showMs: 100 * SHORT_MS,
   createMs: SHORT_MS,
   startMs: SHORT_MS,
   killMs: SHORT_MS,

@@ -25,8 +25,11 @@ export interface ShownCertificate extends CertificateFacts {
   readonly problem?: string;
 }
 
-/** What the owner makes of a certificate now: by the store where there is one, by the root elsewhere. Or why it is good for nothing. */
-export type Judge = (shown: ShownCertificate) => Exclude<Caller, 'stranger'> | Refusal;
+/**
+ * What the owner makes of a certificate now: by the store where there is one, by the root elsewhere. Or why it is good for nothing; with
+ * `mustHaveBegun` that is also said of one that is good for its renewal alone because its time is yet to come.
+ */
+export type Judge = (shown: ShownCertificate, mustHaveBegun?: boolean) => Exclude<Caller, 'stranger'> | Refusal;
 
 /** The other end of a link, as the network found it. */
 export interface Remote {

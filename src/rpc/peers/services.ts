@@ -27,7 +27,7 @@ export class Services {
     const service = this.#services.get(name);
     if (service === undefined) throw new Refusal('method-unknown', { method: JSON.stringify(name.slice(0, 64)) });
     const { method } = service;
-    const caller = this.judge(remote);
+    const caller = this.judge(remote, !method.callers.includes('expired'));
     if (caller instanceof Refusal) throw caller;
     if (!method.callers.includes(caller))
       throw new Refusal('method-forbidden', { method: name, caller, callers: method.callers.join(', ') });
@@ -46,8 +46,8 @@ export class Services {
   }
 
   /** What the other side is now; or why it is nobody. */
-  judge({ certificate, problem }: Remote): Caller | Refusal {
+  judge({ certificate, problem }: Remote, mustHaveBegun = false): Caller | Refusal {
     if (problem !== undefined) return problem;
-    return certificate === undefined ? 'stranger' : this.#judge(certificate);
+    return certificate === undefined ? 'stranger' : this.#judge(certificate, mustHaveBegun);
   }
 }
