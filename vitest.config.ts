@@ -15,7 +15,8 @@ const simulator = 'src/sim/**/*.test.ts';
 
 export default defineConfig({
   test: {
-    maxWorkers: 2,
+    // On two processors: half of the time goes to tests of whole nodes, which wait for their elections.
+    maxWorkers: 3,
     projects: [
       {
         // As in the bundle: from its sources each of these threads would load hundreds of files.

@@ -15,6 +15,8 @@ const WRITERS = 4;
 const KEPT = 60;
 /** Tasks that end by themselves while the daemon is killed again and again; each with a code of its own. */
 const ENDINGS = 12;
+/** Entries from one snapshot to the next: so few that kills also meet snapshots being written and segments being removed. */
+const SNAPSHOT_INTERVAL = 300;
 
 interface Acknowledged {
   readonly name: string;
@@ -35,6 +37,7 @@ describe.each<EngineKind>(['embedded', 'docker'])('kill -9 of the daemon on the 
     const { daemon } = bed;
     const random = new SeededRandom(Number(process.env.SEED ?? Date.now() % 100_000));
     await daemon.initSwarm();
+    await daemon.dockerOk(['swarm', 'update', '--snapshot-interval', String(SNAPSHOT_INTERVAL)]);
     await startService(daemon, 'steady', { replicas: 2 });
     const steady = await daemon.dockerOk(['ps', '-q', '--no-trunc']);
     const acknowledged: Acknowledged[] = [];
