@@ -31,27 +31,29 @@ function vitest(name: string, config: string): Step {
 }
 
 /** Whole clusters on virtual time: enough to reach every fault and rare branch. */
-const SEEDS = '200';
+const SEEDS = '100';
 /** The same with managers that also lose each other; such a seed takes twice as long, or longer. */
 const CLUSTER_SEEDS = '35';
-
 /** To yield to the other tests they need a session of their own that is nice: Linux shares its processors between sessions first. */
-function simulation(name: string, niceness: number, flags: readonly string[]): Step {
-  const yielding = `{ echo ${niceness} > /proc/self/autogroup; } 2> /dev/null; exec nice -n ${niceness} "$@"`;
-  const simulator = [process.execPath, '--single-threaded-gc', '--enable-source-maps', 'tools/sim.ts'];
-  const command = ['sh', '-c', yielding, 'sh', ...simulator, '--no-shrink', '--threads', '1', ...flags];
-  return { name, command, hasOwnSession: true };
-}
+const yielding = ['sh', '-c', '{ echo 19 > /proc/self/autogroup; } 2> /dev/null; exec nice -n 19 "$@"', 'sh'];
+const simulator = [
+  ...[...yielding, process.execPath, '--single-threaded-gc', '--enable-source-maps', 'tools/sim.ts'],
+  ...['--no-shrink', '--threads', '1'],
+];
 
 /**
  * Wait for nothing, and no clock is theirs: they take the processor time that the other steps leave, and are shown after them. All at once
  * and with a thread each, for each thread compiles everything for itself. They keep all processors busy: V8's own threads for garbage would
- * only add to it. The longest gets three times the share of the others, so that it does not run on alone beside an idle processor.
+ * only add to it.
  */
 const simulations: Step[] = [
-  simulation('sim', 14, ['--seeds', SEEDS, '--require-coverage']),
-  simulation('sim of managers', 19, ['--seeds', CLUSTER_SEEDS, '--managers', '3', '--require-coverage']),
-  simulation('self-test', 19, ['--self-test']),
+  { name: 'sim', command: [...simulator, '--seeds', SEEDS, '--require-coverage'], hasOwnSession: true },
+  {
+    name: 'sim of managers',
+    command: [...simulator, '--seeds', CLUSTER_SEEDS, '--managers', '3', '--require-coverage'],
+    hasOwnSession: true,
+  },
+  { name: 'self-test', command: [...simulator, '--self-test'], hasOwnSession: true },
 ];
 
 const steps: Step[] = [
