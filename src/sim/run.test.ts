@@ -28,6 +28,12 @@ test.each([2, 3])('nothing breaks in seed %i, and the cluster comes to what its 
   expect(settledMs).toBeDefined();
 });
 
+// Found by the simulator, seed 4443: the invariant took what the reaper must keep for too much.
+test('a roll-out that is resumed, and fails again, leaves a history within its limit', async () => {
+  const { failure } = await runScenario({ scenario: drawScenario(defaultPlan, 4443) });
+  expect(failure).toBeUndefined();
+});
+
 // No fault of an ordered connection leads to it: what is lost there ends the session.
 test.each([2, 3])('parts of complete sets that are lost are asked for again: seed %i', async (seed) => {
   const random = new SeededRandom(seed);

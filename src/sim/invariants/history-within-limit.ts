@@ -1,4 +1,11 @@
-import { ADDRESS_REST_MS, isTerminal, restartPolicy, type Task, taskHistoryLimit } from '../../model/index.ts';
+import {
+  ADDRESS_REST_MS,
+  isTerminal,
+  restartPolicy,
+  type Service,
+  type Task,
+  taskHistoryLimit,
+} from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { ms } from '../virtual/index.ts';
 import type { Invariant } from './invariant.ts';
@@ -52,13 +59,21 @@ function placesOverLimit(view: View): ReadonlyMap<string, string> {
     // Restarts that count stay with the task that each followed: in a slot they are a row with one before it; on a node others lie between.
     // Where none is live the last one stays in its stead.
     const live = Math.max(1, tasks.length - ended);
-    const counted = tasks.some(hasSlot) ? maxAttempts + 1 + live : 2 * maxAttempts + live;
+    const rows = 1 + Math.min(maxAttempts, triedAgain(service, tasks));
+    const counted = tasks.some(hasSlot) ? maxAttempts + rows + live : 2 * maxAttempts + live;
     const limit = maxAttempts > 0 ? counted : taskHistoryLimit(view.cluster()?.Spec ?? {});
     // The last task of a slot that has finished stays, whatever the limit.
     if (tasks.length > limit && ended > 1)
       over.set(place, `${service.Spec.Name}: ${tasks.length} tasks in a slot, ${ended} of them over, limit ${limit}`);
   }
   return over;
+}
+
+/** How often a roll-out that was resumed has tried the spec in vain after earlier tasks of it: each such try begins a row of its own. */
+function triedAgain(service: Service, tasks: readonly Task[]): number {
+  const ended = tasks.filter((task) => isPast(task) && task.Internal.SpecVersion === service.Internal.SpecVersion);
+  const first = Math.min(...ended.map(({ Version }) => Version.Index));
+  return ended.filter(({ Internal, Version }) => Internal.ByUpdate === true && Version.Index > first).length;
 }
 
 /** One whose addresses rest stays until they have. */
