@@ -1,9 +1,8 @@
-import { randomBytes, randomInt } from 'node:crypto';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type ApiPorts, createApi } from '../../../src/api/index.ts';
-import type { Clock, Random } from '../../../src/base/index.ts';
+import { type Clock, type Random, SeededRandom } from '../../../src/base/index.ts';
 import { timestamp } from '../../../src/model/index.ts';
 import { type Ask, askOver } from './ask.ts';
 import { OneNodeSwarm } from './one-node-swarm.ts';
@@ -20,8 +19,6 @@ const wallClock: Clock = {
   },
 };
 
-const systemRandom: Random = { below: (below) => randomInt(below), bytes: (length) => randomBytes(length) };
-
 /** The API on a socket of its own, over a node that is in no swarm. What the API notes as its own faults is collected. */
 export async function startApi(): Promise<{
   readonly socket: string;
@@ -31,9 +28,11 @@ export async function startApi(): Promise<{
 }> {
   const folder = await mkdtemp(join(tmpdir(), 'ruche-conformance-'));
   const socket = join(folder, 'api.sock');
-  const swarm = new OneNodeSwarm(wallClock, systemRandom, 'vm');
+  // The recording asks for names as short as `ov`, with which an id may begin by chance.
+  const random = new SeededRandom(1);
+  const swarm = new OneNodeSwarm(wallClock, random, 'vm');
   const faults: string[] = [];
-  const api = createApi(portsOver(swarm, faults));
+  const api = createApi(portsOver(swarm, random, faults));
   await api.listen({ kind: 'unix', path: socket });
   const stop = async () => {
     await swarm.leave();
@@ -43,14 +42,14 @@ export async function startApi(): Promise<{
   return { socket, ask: askOver(socket), faults, stop };
 }
 
-function portsOver(swarm: OneNodeSwarm, faults: string[]): ApiPorts {
+function portsOver(swarm: OneNodeSwarm, random: Random, faults: string[]): ApiPorts {
   const note = (facts: Readonly<Record<string, unknown>>, event: string) => {
     const { error } = facts;
     faults.push(`${event}: ${error instanceof Error ? error.stack : JSON.stringify(facts)}`);
   };
   return {
     clock: wallClock,
-    random: systemRandom,
+    random,
     log: { warn: note, error: note },
     swarm,
     backup: () => Promise.reject(new Error('not asked for here')),
