@@ -11,6 +11,7 @@ import {
   tasksOfPlace,
   taskUnchanged,
 } from '../tasks/index.ts';
+import { isRolling, taskOnTrial } from '../update/index.ts';
 
 /** Whether a task is to vanish as soon as nothing of it runs: it was removed, or its service was. */
 export function isUnwanted(view: View, task: Task): boolean {
@@ -33,9 +34,10 @@ export function surplusHistory(view: View, service: Service, place: Place): read
   const surplus = tasks.length - limit;
   if (surplus <= 0) return [];
   const witness = witnessOf(service, tasks);
+  const judged = judgedBy(view, service, tasks);
   const counted = maxAttempts > 0 ? countedAttempts(service, tasks, maxAttempts) : undefined;
   return tasks
-    .filter((task) => task !== witness && isPast(task) && counted?.has(task) !== true)
+    .filter((task) => task !== witness && !judged.includes(task) && isPast(task) && counted?.has(task) !== true)
     .sort((a, b) => (maxAttempts > 0 ? 0 : a.Internal.AppliedAt - b.Internal.AppliedAt) || (isYounger(a, b) ? 1 : -1))
     .slice(0, surplus);
 }
@@ -49,8 +51,20 @@ function witnessOf(service: Service, tasks: readonly Task[]): Task | undefined {
   if (completion !== undefined) return completion;
   const live = tasks.filter(isLive);
   if (live.length === 0) return lastOf(service, tasks);
-  const tried = newestOf(tasks.filter((task) => task.Internal.ByUpdate === true && isOfSpec(service, task)));
+  const tried = triedOf(service, tasks);
   return tried !== undefined && live.some((task) => isYounger(tried, task)) ? tried : undefined;
+}
+
+/** The tasks by which a roll-out that is under way judges the slot: they stay until it is over. */
+function judgedBy(view: View, service: Service, tasks: readonly Task[]): readonly Task[] {
+  const tried = isRolling(service) ? triedOf(service, tasks) : undefined;
+  if (tried === undefined) return [];
+  const ofSpec = tasks.filter((task) => isOfSpec(service, task));
+  return [tried, taskOnTrial(tried, ofSpec, view)];
+}
+
+function triedOf(service: Service, tasks: readonly Task[]): Task | undefined {
+  return newestOf(tasks.filter((task) => task.Internal.ByUpdate === true && isOfSpec(service, task)));
 }
 
 export function remove(task: Task): Transaction {

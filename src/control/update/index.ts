@@ -7,4 +7,5 @@
 export { isDirty } from '../tasks/index.ts';
 export { updateLoop } from './loop.ts';
 export { replaceSlot } from './replace-slot.ts';
-export { isOpen } from './status.ts';
+export { isOpen, isRolling } from './status.ts';
+export { taskOnTrial } from './trial.ts';

@@ -53,6 +53,30 @@ test.each(
   expect([stateOf(world, ID), world.running(ID).length]).toEqual(['rollback_completed', 1]);
 });
 
+test.each(Object.entries(losses))('it is also where no history is kept: %s', (_how, lose) => {
+  const { world, ID } = running(1);
+  world.setHistoryLimit(1);
+  world.agents.behave('bad', { missing: true, prepareMs: 20_000 });
+  world.updateService(ID, toImageWith('bad', { Parallelism: 1, FailureAction: 'rollback' }));
+  world.run(2);
+  lose(world, world.placed(ID).NodeID);
+  world.run(600);
+  expect([stateOf(world, ID), world.running(ID).length]).toEqual(['rollback_completed', 1]);
+});
+
+test('history that a roll-out needed goes when it is over', () => {
+  const { world, ID } = running(1);
+  world.setHistoryLimit(1);
+  world.agents.behave('slow', { prepareMs: 20_000 });
+  world.updateService(ID, toImageWith('slow', { Parallelism: 1, Monitor: seconds(30) }));
+  world.run(2);
+  world.setAvailability(world.placed(ID).NodeID, 'drain');
+  world.run(40);
+  expect([stateOf(world, ID), world.tasks(ID).length]).toEqual(['updating', 2]);
+  world.run(60);
+  expect([stateOf(world, ID), world.tasks(ID).length]).toEqual(['completed', 1]);
+});
+
 // Found by the simulator, seed 1174.
 test('a new task is watched for the monitor period also while it is about to leave its node', () => {
   const world = new World();

@@ -62,8 +62,9 @@ function placesOverLimit(view: View): ReadonlyMap<string, string> {
     const rows = 1 + Math.min(maxAttempts, triedAgain(service, tasks));
     const counted = tasks.some(hasSlot) ? maxAttempts + rows + live : 2 * maxAttempts + live;
     const limit = maxAttempts > 0 ? counted : taskHistoryLimit(view.cluster()?.Spec ?? {});
-    // The last task of a slot that has finished stays, whatever the limit.
-    if (tasks.length > limit && ended > 1)
+    // The last task of a slot that has finished stays, whatever the limit; during a roll-out the one that it made, and what came in its stead.
+    const isRolling = ['updating', 'rollback_started'].includes(service.UpdateStatus?.State ?? '');
+    if (tasks.length > limit && ended > (isRolling ? 2 : 1))
       over.set(place, `${service.Spec.Name}: ${tasks.length} tasks in a slot, ${ended} of them over, limit ${limit}`);
   }
   return over;
