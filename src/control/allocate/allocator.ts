@@ -164,7 +164,10 @@ export class Allocator implements Loop {
     if (id === undefined) return;
     if (after?.Status.State === 'new' && isLive(after)) this.#tasks.mark(id);
     else this.#waitingTasks.delete(id);
-    for (const { Network } of this.#reserve.noteTask(id, after)) this.#waitingTasks.callFirst(Network);
+    for (const { Network } of this.#reserve.noteTask(id, after)) {
+      this.#waitingTasks.callFirst(Network);
+      for (const chooser of this.#waitingTasks.of(keyOfChosen(Network))) this.#tasks.mark(chooser);
+    }
     if (!holdChanged(before, after)) return;
     this.#accounts.noteTask(id);
     const left = new Set(usesNetworks(before));

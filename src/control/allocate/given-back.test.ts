@@ -131,3 +131,14 @@ test('an address that the first in line can not use goes to the next', () => {
   world.run(30);
   expect(world.running(next.ID)).toHaveLength(1);
 });
+
+test('a task that comes with its node takes the last address where that node has its own', () => {
+  const world = new World();
+  world.addNodes(3);
+  const { ID: network } = world.createNetwork(small);
+  world.createService(on(network, 3, 'pinned', 'host1'));
+  world.run(10);
+  const everywhere = world.createService({ ...on(network, 1, 'everywhere', 'host1'), Mode: { Global: {} } });
+  world.run(10);
+  expect(world.running(everywhere.ID)).toHaveLength(1);
+});

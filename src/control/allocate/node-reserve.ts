@@ -1,4 +1,12 @@
-import { isTerminal, type NetworkAttachment, type NetworkId, type Task, type TaskId } from '../../model/index.ts';
+import {
+  isTerminal,
+  type NetworkAttachment,
+  type NetworkId,
+  type Node,
+  type NodeId,
+  type Task,
+  type TaskId,
+} from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { isAssigned } from '../tasks/index.ts';
 
@@ -42,9 +50,10 @@ export class NodeReserve {
     this.#bare.clear();
   }
 
-  /** Whether one more task may have one of `free` addresses. Walks the nodes where the network is nearly full. */
-  allows(view: View, network: NetworkId, free: number): boolean {
-    const unplaced = (this.#counts.get(network) ?? 0) + 1;
+  /** Whether one more task may have one of `free` addresses; `nodeId` where it comes with its node. Walks the nodes where the network is nearly full. */
+  allows(view: View, network: NetworkId, free: number, nodeId: NodeId | undefined): boolean {
+    const node = nodeId === undefined ? undefined : view.get('node', nodeId);
+    const unplaced = (this.#counts.get(network) ?? 0) + (node !== undefined && isIn(node, network) ? 0 : 1);
     return free > unplaced || free > this.#bareIn(view, network);
   }
 
@@ -60,9 +69,12 @@ export class NodeReserve {
     let bare = this.#bare.get(network);
     if (bare !== undefined) return bare;
     bare = 0;
-    for (const { Internal } of view.list('node'))
-      if (Internal.Attachments?.some(({ Network }) => Network === network) !== true) bare++;
+    for (const node of view.list('node')) if (!isIn(node, network)) bare++;
     this.#bare.set(network, bare);
     return bare;
   }
+}
+
+function isIn({ Internal }: Node, network: NetworkId): boolean {
+  return Internal.Attachments?.some(({ Network }) => Network === network) === true;
 }

@@ -44,7 +44,7 @@ export function attachTask(
   const attachments: NetworkAttachment[] = [];
   for (const id of networks) {
     // Who had an address takes none of those that are free.
-    const isKept = inherited.length === 0 && !reserve.allows(view, id, addresses.freeIn(id));
+    const isKept = inherited.length === 0 && !reserve.allows(view, id, addresses.freeIn(id), task.NodeID);
     const given = isKept ? undefined : addresses.take(id, Attachment?.Addresses, inherited);
     if (given === undefined) {
       addresses.untake(attachments);
