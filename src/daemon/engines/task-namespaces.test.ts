@@ -6,7 +6,7 @@ import { taskNamespaces } from './task-namespaces.ts';
 const notAsked = () => Promise.reject(new Error('not asked for'));
 const options = {
   run: notAsked,
-  engine: { listContainers: notAsked },
+  engine: { listContainers: notAsked, inspectContainer: notAsked },
   configNetworks: { settingsOf: () => ({}) },
   bridges: { complete: () => new Map(), confirm: notAsked, durable: notAsked },
   runDirectory: '/run/none',

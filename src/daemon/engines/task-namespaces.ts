@@ -1,15 +1,14 @@
 import { portsOf, type TaskNetwork } from '../../agent/index.ts';
 import { messageOf } from '../../base/index.ts';
-import type { Engine } from '../../engine/index.ts';
 import { isId, type NetworkFact, type TaskId } from '../../model/index.ts';
 import { aloneTasks, DeviceLinks, type NodeBridges } from '../../network/index.ts';
 import type { ConfigNetworks } from './config-networks.ts';
-import { addressesOfTasks, portsOfTasks } from './given-to-tasks.ts';
+import { addressesOfTasks, type Containers, portsOfTasks } from './given-to-tasks.ts';
 import { type OpenNetworksOptions, openNetworks } from './open-networks.ts';
 import { toldNetwork } from './told-network.ts';
 
 export interface TaskNamespacesOptions extends Omit<OpenNetworksOptions, 'left'> {
-  readonly engine: Pick<Engine, 'listContainers'>;
+  readonly engine: Containers;
   readonly configNetworks: Pick<ConfigNetworks, 'settingsOf'>;
   readonly bridges: Pick<NodeBridges, 'complete' | 'confirm' | 'durable'>;
 }
