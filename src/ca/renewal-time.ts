@@ -13,7 +13,7 @@ const LONGEST_PAUSE_MS = 5 * 60_000;
 
 /**
  * Wall time at which a node asks for its next certificate: `now` when that is over. Drawn once for each certificate. Whoever waits for it
- * looks at the clock again at least once an hour, for clocks are set and machines sleep.
+ * looks at the clock again and again, for clocks are set and machines sleep.
  */
 export function renewalTime(
   { validFrom, validUntil }: Pick<CertificateFacts, 'validFrom' | 'validUntil'>,

@@ -13,27 +13,28 @@ async function node(role: NodeRole = 'worker', aheadMs = 0) {
   const made = await member(cluster, 'w', role, clock.now());
   let stored = { nodeId: made.node.ID as string, ...made.own };
   let current = made.node;
-  const state = { asked: 0, isReachable: true, role };
+  const factsOf = (certificate: string) => certificateFacts(certificate) ?? expect.unreachable('no certificate');
+  const state = { asked: 0, isReachable: true, role, aheadMs, signerAheadMs: 0 };
   const identity = {
-    get facts() {
-      return certificateFacts(stored.certificate) ?? expect.unreachable('no certificate');
-    },
+    facts: factsOf(stored.certificate),
     tlsInfo: cluster.TLSInfo,
     identity: () => stored,
     renew: async (renewed: { certificate: string; privateKey: string }) => {
       stored = { nodeId: stored.nodeId, ...renewed };
+      identity.facts = factsOf(stored.certificate);
     },
   };
   const ask = async (request: string) => {
     state.asked++;
     if (!state.isReachable) throw new Unavailable('peer-unreachable', { reason: 'cut off' });
     current = { ...current, Internal: { ...current.Internal, Role: state.role } };
-    const { certificate, node: listed } = await certify({ cluster, node: current, request, now: clock.now() });
+    const now = clock.now() + state.signerAheadMs;
+    const { certificate, node: listed } = await certify({ cluster, node: current, request, now });
     current = listed;
     return { certificate, rootCertificates: made.roots };
   };
   const random = new SeededRandom(1);
-  const wall = { now: () => clock.now() + aheadMs };
+  const wall = { now: () => clock.now() + state.aheadMs };
   const renewer = new Renewer({ identity, ask, clock, wall, random, log: createLog('silent') });
   return { clock, identity, renewer, state };
 }
@@ -111,5 +112,18 @@ test('a node whose clock is far ahead does not ask without end', async () => {
     renewer.told('worker', identity.tlsInfo.CertIssuerPublicKey);
   }
   expect(state.asked).toBeLessThanOrEqual(2);
+  renewer.stop();
+});
+
+test('a manager that signed for itself while its clock was a year behind has a good certificate soon after the clock is set', async () => {
+  const { clock, identity, renewer, state } = await node('manager', -365 * DAY);
+  state.signerAheadMs = state.aheadMs;
+  renewer.look();
+  await expect.poll(() => identity.facts.validUntil).toBeLessThan(clock.now());
+  clock.advance(1);
+  state.aheadMs = 0;
+  state.signerAheadMs = 0;
+  clock.advance(15_000);
+  await expect.poll(() => identity.facts.validUntil).toBeGreaterThan(clock.now());
   renewer.stop();
 });

@@ -5,8 +5,8 @@ import type { NodeRole } from '../../model/index.ts';
 import type { Log } from '../log.ts';
 import type { NodeIdentity } from './node-identity.ts';
 
-/** The clock is looked at again so often, ms: it is set, and machines sleep. */
-const LOOK_MS = 3_600_000;
+/** The clock is looked at again so often, ms: it is set, and machines sleep. What a manager signed for itself before that may have ended then. */
+const LOOK_MS = 15_000;
 
 export interface RenewerOptions {
   readonly identity: Pick<NodeIdentity, 'facts' | 'identity' | 'tlsInfo' | 'renew'>;
