@@ -47,6 +47,7 @@ export {
   networkDetach,
   networkFind,
   networksKnown,
+  nodeRole,
   nodeTwin,
   raftMessages,
   raftSnapshot,

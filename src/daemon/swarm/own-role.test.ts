@@ -1,32 +1,44 @@
 import { expect, test } from 'vitest';
-import { ManualClock } from '../../base/index.ts';
+import { Unavailable } from '../../base/index.ts';
 import type { NodeId, NodeRole } from '../../model/index.ts';
+import type { Peers } from '../../rpc/index.ts';
 import { cluster, nodeObject, put, write } from '../../store/testing.ts';
-import { isConfirmedManager } from './own-role.ts';
+import { confirmedRole, isManagerNow } from './own-role.ts';
 
-/** A manager whose state says `before`, and `after` once the leader has answered; without that it never does. */
-function ask(before: NodeRole, after?: NodeRole): Promise<boolean> {
+/** A manager whose state says `before` of the node, and `after` once the leader has answered; without that it has no leader. */
+function manager(before: NodeRole, after?: NodeRole) {
   const store = cluster();
   const node = nodeObject({ id: 'own' });
   const become = (Role: NodeRole) => write(store, [put('node', { ...node, Internal: { ...node.Internal, Role } })]);
   become(before);
-  const readBarrier = () =>
-    new Promise<void>((resolve) => {
-      if (after === undefined) return;
-      become(after);
-      resolve();
-    });
-  const clock = new ManualClock(0);
-  const answer = isConfirmedManager({ readBarrier, view: () => store }, 'own' as NodeId, clock);
-  if (after === undefined) clock.advance(10_000);
-  return answer;
+  const readBarrier = async () => {
+    if (after === undefined) throw new Unavailable('manager-starting');
+    become(after);
+  };
+  return { readBarrier, view: () => store };
 }
 
-test('the role counts that the state has once it is as new as the leader’s', async () => {
-  expect(await ask('worker', 'manager')).toBe(true);
-  expect(await ask('manager', 'worker')).toBe(false);
+function ask(...managers: ReadonlyArray<ReturnType<typeof manager>>): Promise<NodeRole> {
+  const call = async (id: string) => {
+    const asked = managers[Number(id)] ?? expect.unreachable('no such manager');
+    return { isManager: await isManagerNow(asked, 'own' as NodeId, new AbortController().signal) };
+  };
+  return confirmedRole(
+    { call: call as Peers['call'] },
+    managers.map((_, at) => String(at) as NodeId),
+  );
+}
+
+test('the role counts that a manager knows once its state is as new as the leader’s', async () => {
+  expect(await ask(manager('worker', 'manager'))).toBe('manager');
+  expect(await ask(manager('manager', 'worker'))).toBe('worker');
 });
 
-test('a manager whom no leader answers is not confirmed, and does not wait for ever', async () => {
-  expect(await ask('manager')).toBe(false);
+test('a manager that is behind and cut off is passed over', async () => {
+  expect(await ask(manager('worker'), manager('worker', 'manager'))).toBe('manager');
+});
+
+test('where no manager can tell, the node is not taken for a worker', async () => {
+  await expect(ask(manager('worker'), manager('worker'))).rejects.toBeInstanceOf(Unavailable);
+  await expect(ask()).rejects.toThrow('knows of no other manager');
 });

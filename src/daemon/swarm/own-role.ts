@@ -1,24 +1,31 @@
-import type { Clock } from '../../base/index.ts';
+import { Unavailable } from '../../base/index.ts';
 import type { Manager } from '../../manager/index.ts';
-import type { NodeId } from '../../model/index.ts';
-
-/** For the leader's answer, ms: time for an election. One that the others went on without gets none. */
-const ANSWER_MS = 2_500;
+import type { NodeId, NodeRole } from '../../model/index.ts';
+import { nodeRole, type Peers } from '../../rpc/index.ts';
 
 /**
- * Whether the cluster counts on this node's log as of now, by the word of a majority. False where none answers: that is what a manager
- * hears who was demoted while it was away.
+ * This node's role as of now, by the word of a majority: asks the managers one after the other. Rejects with what the last one said when none
+ * can tell, which says nothing of the role.
  */
-export async function isConfirmedManager(
+export async function confirmedRole(peers: Pick<Peers, 'call'>, managers: readonly NodeId[]): Promise<NodeRole> {
+  let last: unknown = new Unavailable('peer-unreachable', { reason: 'this node knows of no other manager' });
+  for (const manager of managers) {
+    try {
+      const { isManager } = await peers.call(manager, nodeRole, undefined);
+      return isManager ? 'manager' : 'worker';
+    } catch (error) {
+      last = error;
+    }
+  }
+  throw last;
+}
+
+/** The answer of a manager to that: once its state is as new as the leader's. Rejects as a read does. */
+export async function isManagerNow(
   manager: Pick<Manager, 'readBarrier' | 'view'>,
   nodeId: NodeId,
-  clock: Pick<Clock, 'after'>,
+  signal: AbortSignal,
 ): Promise<boolean> {
-  const answered = Promise.withResolvers<boolean>();
-  const cancel = clock.after(ANSWER_MS, () => answered.resolve(false));
-  manager.readBarrier().then(
-    () => answered.resolve(manager.view().get('node', nodeId)?.Internal.Role === 'manager'),
-    () => answered.resolve(false),
-  );
-  return await answered.promise.finally(cancel);
+  await manager.readBarrier(signal);
+  return manager.view().get('node', nodeId)?.Internal.Role === 'manager';
 }

@@ -5,7 +5,7 @@ import type { KnownManagers } from './known-managers.ts';
 import { ManagerPart, type ManagerPartOptions } from './manager-part.ts';
 import type { MemberContext } from './member-context.ts';
 import type { Member } from './member-file.ts';
-import { isConfirmedManager } from './own-role.ts';
+import { confirmedRole } from './own-role.ts';
 import { resignElsewhere } from './resign.ts';
 import { awaited } from './start-retry.ts';
 
@@ -16,7 +16,7 @@ const DISMISSAL_MS = 3_000;
 
 /**
  * What a manager may be behind, ms, that tells a node to be a worker: where the node's own state says otherwise it waits for so long for
- * another word, and then asks the leader. A log that others count on must not be deleted for what was true before.
+ * another word, and then asks those that can reach the leader. A log that others count on must not be deleted for what was true before.
  */
 const DOUBT_MS = 6_000;
 
@@ -148,11 +148,12 @@ export class RoleFollower {
     else if (this.#toldRole === 'worker') await this.#dismiss();
   }
 
-  /** Asks the other managers, where its own part does not know that they went on without it. */
+  /** Asks the other managers, where it has a log that does not say that they went on without it. Rejects when none of them can tell. */
   async #isCountedOn(): Promise<boolean> {
-    const { context, member } = this.#options;
-    if (this.#part === undefined || this.#isRemoved || this.#roleByItsState() === 'worker') return false;
-    return await isConfirmedManager(this.#part.manager, member().nodeId, context.clock);
+    const { member, peers, known } = this.#options;
+    if (member().role === 'worker' || this.#isLogLost) return false;
+    if (this.#isRemoved || this.#roleByItsState() === 'worker') return false;
+    return (await confirmedRole(peers, known.inTurn())) === 'manager';
   }
 
   /** Never where its own state has come that far, whatever the member file says. */

@@ -9,9 +9,11 @@ import {
   networkDetach,
   networkFind,
   networksKnown,
+  nodeRole,
   type Peers,
   serveAgentStreams,
 } from '../../rpc/index.ts';
+import { isManagerNow } from './own-role.ts';
 import { release } from './resign.ts';
 import { serveTaskOutput } from './task-output.ts';
 
@@ -63,6 +65,11 @@ export function serveNodes(
   peers.answer(networkDetach, async ({ taskId }, { from }) => {
     const { nodeId, own } = attachments(from.nodeId);
     await own.detach(nodeId, taskId);
+  });
+  peers.answer(nodeRole, async (_request, { from: { nodeId }, signal }) => {
+    const own = manager();
+    if (own === undefined || nodeId === undefined) throw new Unavailable('manager-starting');
+    return { isManager: await isManagerNow(own, nodeId, signal) };
   });
   peers.answer(managerResign, async (_request, { from: { nodeId }, signal }) => {
     const own = manager();

@@ -13,6 +13,7 @@ test('who may call what', () => {
     'agent.output bulk: worker manager',
     'certificate.renew control: worker manager expired',
     'manager.resign control: manager worker expired',
+    'node.role control: manager worker expired',
     'node.twin control: manager',
     'networks.known control: manager',
     'network.find control: worker manager',

@@ -1,7 +1,7 @@
 import type { NetworkId, NodeId, TaskId } from '../../model/index.ts';
 import { agentJoin, agentOutput, agentSession } from '../agents/agent-methods.ts';
 import type { LogOptions, LogRecord } from '../logs.ts';
-import { count, filledText, list, object, text } from '../shape.ts';
+import { bool, count, filledText, list, object, text } from '../shape.ts';
 import { logOptions, logRecord } from '../shapes.ts';
 import { nothing, opaque, packed } from './codec.ts';
 import type { CallMethod, Method, StreamMethod } from './method.ts';
@@ -165,6 +165,19 @@ export const managerResign: CallMethod<undefined, undefined> = {
   timeoutMs: 10_000,
 };
 
+/** Whether the node that asks is a manager, by all that was committed before it asked: none gives up its log on an older word. */
+export const nodeRole: CallMethod<undefined, { readonly isManager: boolean }> = {
+  kind: 'call',
+  name: 'node.role',
+  callers: ['manager', 'worker', 'expired'],
+  lane: 'control',
+  mostOpen: 1,
+  request: nothing,
+  answer: packed(object({ isManager: bool })),
+  // Time for an election.
+  timeoutMs: 3_000,
+};
+
 /** What networks are as of an entry of the log. */
 export interface NetworksChange {
   readonly index: number;
@@ -206,6 +219,7 @@ export const clusterMethods: readonly Method[] = [
   agentOutput,
   certificateRenew,
   managerResign,
+  nodeRole,
   nodeTwin,
   networksKnown,
   networkFind,
