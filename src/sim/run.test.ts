@@ -3,12 +3,12 @@ import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../base/index.ts';
 import { bugs, seamsWith } from './bugs/index.ts';
-import { defaultPlan, drawScenario, planOf } from './plan/index.ts';
+import { defaultPlan, drawScenario, planOf, unmixed } from './plan/index.ts';
 import { runScenario } from './run.ts';
 import { type Seams, untouched } from './world/seams.ts';
 
 /** Short, so that the whole room is tested in seconds; `npm run sim` plays long ones. */
-const plan = { ...defaultPlan, turmoilMs: 15_000 };
+const plan = { ...unmixed(defaultPlan), turmoilMs: 15_000 };
 
 test('a seed gives the same trace, byte for byte, also from its scenario written down as a plan', async () => {
   const scenario = drawScenario(plan, 1);
@@ -30,7 +30,7 @@ test.each([2, 3])('nothing breaks in seed %i, and the cluster comes to what its 
 
 // Found by the simulator, seed 4443: the invariant took what the reaper must keep for too much.
 test('a roll-out that is resumed, and fails again, leaves a history within its limit', async () => {
-  const { failure } = await runScenario({ scenario: drawScenario(defaultPlan, 4443) });
+  const { failure } = await runScenario({ scenario: drawScenario(unmixed(defaultPlan), 4443) });
   expect(failure).toBeUndefined();
 });
 

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { clusterPlan, drawScenario, namedPlans, type Plan } from './plan/index.ts';
+import { clusterPlan, drawScenario, namedPlans, type Plan, unmixed } from './plan/index.ts';
 import { runScenario } from './run.ts';
 import { untouched } from './world/seams.ts';
 
-const planOf = (managers: number) => ({ ...clusterPlan(managers), turmoilMs: 20_000 });
+const planOf = (managers: number) => ({ ...unmixed(clusterPlan(managers)), turmoilMs: 20_000 });
 
 test.each([
   [3, 1],
@@ -46,14 +46,14 @@ test('reads that wait for nothing are found to be old', async () => {
   const seams = { ...untouched, readBarrier: () => Promise.resolve() };
   let broken: string | undefined;
   for (let seed = 1; seed <= 10 && broken === undefined; seed++)
-    broken = (await runScenario({ scenario: drawScenario(clusterPlan(3), seed), seams })).failure?.invariant;
+    broken = (await runScenario({ scenario: drawScenario(unmixed(clusterPlan(3)), seed), seams })).failure?.invariant;
   expect(broken).toBe('reads-are-current');
 });
 
 test('a leader that is killed moves no agent but its own', async () => {
   const opened: (readonly [number, string])[] = [];
   const plan: Plan = {
-    ...clusterPlan(3),
+    ...unmixed(clusterPlan(3)),
     cluster: { ...clusterPlan(3).cluster, workers: 6 },
     turmoilMs: 40_000,
     workload: { everyMs: 5_000, services: 3 },

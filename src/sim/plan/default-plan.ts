@@ -1,5 +1,7 @@
 import type { Plan } from './plan.ts';
 
+const times = <T>(count: number, one: T): T[] => Array<T>(count).fill(one);
+
 /** What `npm run sim` does without a plan: three to five machines, ten to thirty tasks, and all kinds of trouble. */
 export const defaultPlan: Plan = {
   version: 1,
@@ -51,6 +53,16 @@ export const defaultPlan: Plan = {
     { kind: 'shrink', everyMs: 120_000, on: 'workers', forMs: [10_000, 60_000], share: 0.2 },
     // A switch that fails: they are all lost at once.
     { kind: 'partition', everyMs: 300_000, on: 'allWorkers', forMs: [1_000, 25_000] },
+  ],
+  mixes: [
+    // Everything at once.
+    { faultRate: 1, requestRate: 1 },
+    // Busy clients, and little else.
+    { families: 3, faultRate: 1, requestRate: 1 },
+    // A few kinds that meet each other again and again.
+    ...times(3, { families: 3, faultRate: 4, requestRate: 0.2 }),
+    // Calm between faults, in which deadlines count.
+    ...times(5, { families: 8, faultRate: 1, requestRate: 0.2 }),
   ],
   events: [],
 };

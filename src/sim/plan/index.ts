@@ -5,6 +5,7 @@
 export { clusterPlan } from './cluster-plan.ts';
 export { defaultPlan } from './default-plan.ts';
 export { type Fault, type FaultKind, faultSchema } from './fault.ts';
+export { unmixed } from './mix.ts';
 export { namedPlans } from './named-plans.ts';
 export { type FaultFamily, type Plan, parsePlan, planSchema, type ScenarioEvent } from './plan.ts';
 export { type Request, type Wish, wishSchema } from './request.ts';

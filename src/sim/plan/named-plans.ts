@@ -1,11 +1,17 @@
 import { clusterPlan } from './cluster-plan.ts';
 import { defaultPlan } from './default-plan.ts';
 import type { Fault } from './fault.ts';
+import { unmixed } from './mix.ts';
 import type { Plan, ScenarioEvent } from './plan.ts';
 import type { Wish } from './request.ts';
 
 /** Three managers and their clients, whom nothing befalls but what a plan names. */
-const quiet: Plan = { ...clusterPlan(3), turmoilMs: 60_000, workload: { everyMs: 2_000, services: 5 }, faults: [] };
+const quiet: Plan = {
+  ...unmixed(clusterPlan(3)),
+  turmoilMs: 60_000,
+  workload: { everyMs: 2_000, services: 5 },
+  faults: [],
+};
 const withWorkers = (workers: number) => ({ ...quiet.cluster, workers });
 const at = (seconds: number, fault: Fault): ScenarioEvent => ({ atMs: seconds * 1_000, fault });
 
@@ -28,6 +34,8 @@ const job: Wish = {
 
 /** What people have met in Swarm, for `npm run sim -- --plan NAME`. Each seed plays it with other clients, and in another order. */
 export const namedPlans: readonly Plan[] = [
+  { ...unmixed(defaultPlan), name: 'storm' },
+  { ...unmixed(clusterPlan(3)), name: 'storm-of-managers' },
   {
     ...quiet,
     name: 'join-storm',

@@ -29,6 +29,18 @@ const familySchema = Type.Object(
   { additionalProperties: false },
 );
 
+/** A part of a plan's trouble, for one run. */
+const mixSchema = Type.Object(
+  {
+    /** How many of the plan's families of faults the seed draws; all without it. */
+    families: Type.Optional(Type.Integer({ minimum: 0 })),
+    /** How much more often than the plan says those faults come, and requests. */
+    faultRate: Type.Number({ exclusiveMinimum: 0 }),
+    requestRate: Type.Number({ exclusiveMinimum: 0 }),
+  },
+  { additionalProperties: false },
+);
+
 const eventSchema = Type.Object(
   {
     atMs: Type.Integer({ minimum: 0, description: 'ms of virtual time after the cluster has begun' }),
@@ -70,6 +82,8 @@ export const planSchema = Type.Object(
       { additionalProperties: false },
     ),
     faults: Type.Array(familySchema),
+    /** Seeds play these in turn; without any, each has all faults at their own rates. */
+    mixes: Type.Optional(Type.Array(mixSchema)),
     events: Type.Array(eventSchema),
   },
   { additionalProperties: false },

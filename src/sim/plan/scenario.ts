@@ -2,6 +2,7 @@ import { drawFaults } from '../faults/draw.ts';
 import { between, streamOf } from '../virtual/index.ts';
 import { drawRequests } from '../workload/draw.ts';
 import { drawMembership } from '../workload/membership.ts';
+import { mixedBy, unmixed } from './mix.ts';
 import type { Plan, ScenarioEvent, SizedPlan } from './plan.ts';
 
 /** A plan drawn with a seed: everything that will be done to the cluster, and when. */
@@ -13,7 +14,7 @@ export interface Scenario {
 
 /** Draws what the plan leaves to chance. Equal seeds give equal scenarios. */
 export function drawScenario(plan: Plan, seed: number): Scenario {
-  const sized = sizedBy(plan, seed);
+  const sized = sizedBy(mixedBy(plan, seed), seed);
   const hosts = hostNames(sized);
   const drawn = [
     ...sized.events,
@@ -34,11 +35,11 @@ function sizedBy(plan: Plan, seed: number): SizedPlan {
   };
 }
 
-/** The plan with the upper ends of its sizes: in such runs most comes about within the first minutes. */
+/** The plan with the upper ends of its sizes, and all its trouble: in such runs most comes about within the first minutes. */
 export function atItsLargest(plan: Plan): Plan {
   const largest = (size: number | [number, number]) => (typeof size === 'number' ? size : size[1]);
   return {
-    ...plan,
+    ...unmixed(plan),
     cluster: { ...plan.cluster, workers: largest(plan.cluster.workers) },
     workload: { ...plan.workload, services: largest(plan.workload.services) },
   };

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { planText } from '../cli/report.ts';
-import { clusterPlan, defaultPlan, drawScenario, parsePlan } from '../plan/index.ts';
+import { clusterPlan, defaultPlan, drawScenario, parsePlan, unmixed } from '../plan/index.ts';
 import { runScenario } from '../run.ts';
 import { type Seams, untouched } from '../world/seams.ts';
 import { shrink } from './shrink.ts';
@@ -11,7 +11,7 @@ test('a failing run shrinks to one service and its networks, and its plan fails 
     toAgent: (message) =>
       message.kind === 'assignments' ? { ...message, assignments: { ...message.assignments, templates: [] } } : message,
   };
-  const scenario = drawScenario({ ...defaultPlan, turmoilMs: 8_000 }, 1);
+  const scenario = drawScenario({ ...unmixed(defaultPlan), turmoilMs: 8_000 }, 1);
   const failed = await runScenario({ scenario, seams });
   expect([scenario.events.length > 10, failed.failure?.invariant]).toEqual([true, 'no-refusal-of-ours']);
   const shrunk = await shrink(scenario, failed, { seams });
@@ -22,6 +22,6 @@ test('a failing run shrinks to one service and its networks, and its plan fails 
 });
 
 test('the plan of a scenario adds nothing to it, also where nodes change their roles', () => {
-  const scenario = drawScenario(clusterPlan(3), 1);
+  const scenario = drawScenario(unmixed(clusterPlan(3)), 1);
   expect(drawScenario(parsePlan(planText(scenario)), 1).events).toEqual(scenario.events);
 });
