@@ -53,14 +53,16 @@ export class Daemon {
     await writeFile(at('ruche.json'), JSON.stringify(configuration));
     const bundle = join(REPOSITORY, 'dist/ruche.mjs');
     const program = existsSync(bundle) ? bundle : join(REPOSITORY, 'src/cli/main.ts');
+    const watch = ['--import', join(import.meta.dirname, 'loop-delay.mjs')];
     // In a process group of its own: an interrupt from the terminal must reach the bench first.
-    const child = spawn(process.execPath, [program, 'daemon', '--config', at('ruche.json')], {
+    const child = spawn(process.execPath, [...watch, program, 'daemon', '--config', at('ruche.json')], {
       stdio: ['ignore', 'pipe', 'pipe'],
       detached: true,
     });
     const daemon = new Daemon(directory, child);
     try {
       await daemon.#answers();
+      child.kill('SIGUSR2');
       return daemon;
     } catch (error) {
       await daemon.dispose();
@@ -86,10 +88,9 @@ export class Daemon {
       await ended;
       clearTimeout(timer);
     }
-    const line = this.#output.split('\n').find((text) => text.includes('"event loop delay ms"'));
-    if (line === undefined) return undefined;
-    const { n, min, p50, p99, max } = JSON.parse(line) as Omit<LoopDelay, 'median'> & { readonly p50: number }; // our own log line
-    return { n, min, median: p50, p99, max };
+    const line = this.#output.split('\n').find((text) => text.startsWith('{"loopDelay"'));
+    // As `loop-delay.mjs` writes it.
+    return line === undefined ? undefined : (JSON.parse(line) as { readonly loopDelay: LoopDelay }).loopDelay;
   }
 
   /** Ends it with all containers that are still there, and removes its directories. May be called twice. */

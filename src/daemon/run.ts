@@ -3,7 +3,6 @@ import { existsSync } from 'node:fs';
 import { readFile, realpath } from 'node:fs/promises';
 import { release } from 'node:os';
 import { dirname, resolve as resolvePath } from 'node:path';
-import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { type Api, type ApiListener, createApi, refuseUnusable, type SwarmMembership } from '../api/index.ts';
 import { messageOf, Refusal } from '../base/index.ts';
 import type { Configuration } from './configuration.ts';
@@ -104,7 +103,6 @@ async function start(
   // Members of the group must reach the socket; what is below is closed to them by its own modes.
   await makeDirectory(given.runDirectory, { flag: '--run', mode: 0o755 });
   const configuration = await withRealDirectories(given);
-  started.push({ what: 'event loop watch', stop: watchEventLoop(log) });
   const measures = new Measures();
   const watch = watchedAt && (await DaemonWatch.start({ ...watchedAt, version, measures, log }));
   if (watch !== undefined) started.push({ what: 'metrics', stop: () => watch.stop() });
@@ -206,25 +204,6 @@ function untilSignal(log: Log): Promise<void> {
     process.on('SIGTERM', onSignal);
     process.on('SIGINT', onSignal);
   });
-}
-
-/** How often it is looked whether the event loop is late, ms. */
-const LOOP_SAMPLE_MS = 5;
-
-/** Notes at the end by how much the event loop was late: the daemon's own measure of its rule. */
-function watchEventLoop(log: Log): () => Promise<void> {
-  const histogram = monitorEventLoopDelay({ resolution: LOOP_SAMPLE_MS });
-  histogram.enable();
-  // The histogram holds the time between two looks, not what it was too long.
-  const late = (nanoseconds: number): number => Math.max(0, Math.round(nanoseconds / 1e4 - LOOP_SAMPLE_MS * 100) / 100);
-  return async () => {
-    histogram.disable();
-    const { count: n, min, max } = histogram;
-    // Stopped before the first look.
-    if (n === 0) return;
-    const [p50, p99] = [histogram.percentile(50), histogram.percentile(99)];
-    log.info({ n, min: late(min), p50: late(p50), p99: late(p99), max: late(max) }, 'event loop delay ms');
-  };
 }
 
 /** Tells an init system that asked for it; others are not there to be told. */
