@@ -93,13 +93,13 @@ test.each([
 });
 
 test('what others have in the machine’s own namespace is left alone', async () => {
-  const links = [{ ifname: 'eth0', mtu: 1500, flags: ['UP'] }];
+  const links = [{ ifname: 'eth0', mtu: 1500, flags: ['UP'], addr_info: [] }];
   const routes = [{ dst: 'default', gateway: '192.0.2.9', dev: 'eth0' }];
-  const answers = [links, [], routes, [], [], []].map((answer) => JSON.stringify(answer));
+  const answers = [links, routes, [], [], []].map((answer) => JSON.stringify(answer));
   const changes: string[] = [];
   const kernel = new NetworkKernel({
     run: async (command, text) => {
-      if (text.startsWith('ip -j')) return [...answers, '', ...FAMILIES.map(() => '')].join('\n');
+      if (text.includes('ip -j')) return [...answers, '', ...FAMILIES.map(() => '')].join('\n');
       changes.push(`${command.join(' ')}: ${text}`);
       return '';
     },

@@ -3,17 +3,15 @@ import { FAMILIES, type RuleSet, type TableFamily, tableOf } from '../plan/rules
 import { listed } from './listing.ts';
 
 /**
- * What a shell runs in a namespace to tell what it holds: ten lines, each in JSON but for the values of the switches, and one for each
+ * What a shell runs in a namespace to tell what it holds: nine lines, each in JSON but for the values of the switches, and one for each
  * planned tunnel. A switch that the kernel does not have has no value; without a table of ours its line is empty.
  */
 export function readingScript(planned: readonly Item[]): string {
   const files = settingsOf(planned).map(({ name }) => `/proc/sys/net/${name}`);
   return [
-    'ip -j -d link',
-    'ip -j address',
-    'ip -j -4 route',
+    // To start a program costs more than what it is asked. Addresses come with all about their links; a batch has one family of routes.
+    `printf '%s\\n' address route 'neigh show nud permanent' | ip -j -d -batch -`,
     'ip -j -6 route',
-    'ip -j neigh show nud permanent',
     'bridge -j fdb',
     `for f in ${files.join(' ')}; do v=; [ ! -e $f ] || read v < $f; printf '%s ' "\${v:--}"; done; echo`,
     ...FAMILIES.map((family) => `nft -j list table ${tableOf(family)} 2> /dev/null || echo`),
@@ -40,9 +38,6 @@ interface LinkLine {
       readonly local6?: string;
     };
   };
-}
-interface AddressLine {
-  readonly ifname: string;
   readonly addr_info: ReadonlyArray<{ readonly local: string; readonly prefixlen: number; readonly scope: string }>;
 }
 interface RouteLine {
@@ -74,14 +69,15 @@ export interface Reading {
 
 /** The items of a namespace: what the kernel makes by itself is none. Throws on what is no such text. */
 export function itemsOf({ text, planned, isOurs, rulesOf }: Reading): readonly Item[] {
-  const [links = '', addresses = '', routes4 = '', routes6 = '', ...rest] = text.split('\n');
-  const [neighbours = '', forwarding = '', values = '', ...tables] = rest;
+  const [devices = '', routes4 = '', neighbours = '', routes6 = '', ...rest] = text.split('\n');
+  const [forwarding = '', values = '', ...tables] = rest;
+  const links = listed<LinkLine>(devices);
   const settings = settingsOf(planned);
   const tunnels = new Map(tunnelsOf(planned).map(({ name }, at) => [name, tables[FAMILIES.length + at] ?? '']));
   const items: readonly Item[] = [
-    ...listed<LinkLine>(links).flatMap((line) => linkOf(line, tunnels.get(line.ifname))),
+    ...links.flatMap((line) => linkOf(line, tunnels.get(line.ifname))),
     ...[...tunnels].flatMap(([device, line]) => peersOf(device, line, planned)),
-    ...listed<AddressLine>(addresses).flatMap(addressesOf),
+    ...links.flatMap(addressesOf),
     ...listed<RouteLine>(routes4).flatMap((line) => routeOf(line, 4)),
     ...listed<RouteLine>(routes6).flatMap((line) => routeOf(line, 6)),
     ...listed<NeighbourLine>(neighbours).flatMap(neighbourOf),
@@ -158,7 +154,7 @@ function peersOf(device: string, line: string, planned: readonly Item[]): readon
     });
 }
 
-function addressesOf({ ifname: device, addr_info }: AddressLine): readonly Item[] {
+function addressesOf({ ifname: device, addr_info }: LinkLine): readonly Item[] {
   return addr_info
     .filter(({ scope }) => scope !== 'link')
     .map(({ local, prefixlen }) => ({ kind: 'address', device, address: `${local}/${prefixlen}` }));
