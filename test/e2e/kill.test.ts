@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../src/base/index.ts';
 import { until } from './harness/command.ts';
@@ -10,7 +11,10 @@ const KILLS: Readonly<Record<EngineKind, number>> = {
   embedded: Number(process.env.KILLS ?? 180),
   docker: Number(process.env.KILLS ?? 20),
 };
+/** One kill of so many meets the start after the one before: the log is being read and cut, containers are being found again. */
+const IN_START_EVERY = 4;
 const WRITERS = 4;
+const RETRY_MS = 25;
 /** What is looked at after each kill: older services are removed again, so that the last kill costs what the first did. */
 const KEPT = 60;
 /** Tasks that end by themselves while the daemon is killed again and again; each with a code of its own. */
@@ -43,29 +47,32 @@ describe.each<EngineKind>(['embedded', 'docker'])('kill -9 of the daemon on the 
     const acknowledged: Acknowledged[] = [];
     const removed = new Set<string>();
     let endings = 0;
+    let startMs = 0;
     for (let kill = 0; kill < KILLS[engine]; kill++) {
-      if (kill % Math.ceil(KILLS[engine] / ENDINGS) === 0) await createEnding(daemon, endings++, random);
-      const load = new AbortController();
-      const first = Promise.withResolvers<void>();
-      const note = (entry: Acknowledged): void => {
-        acknowledged.push(entry);
-        first.resolve();
-      };
-      const writers = Array.from({ length: WRITERS }, (_, i) => write(daemon, note, `${kill}-${i}`, load.signal));
-      // So that there is something to lose, also on a busy machine.
-      await first.promise;
-      await new Promise((resolve) => setTimeout(resolve, random.below(120)));
-      await daemon.kill();
-      load.abort();
-      await Promise.all(writers);
+      if (kill >= (endings * KILLS[engine]) / ENDINGS) await createEnding(daemon, endings++, random);
+      await killUnderLoad(daemon, acknowledged, { kill }, async (written) => {
+        // So that there is something to lose, also on a busy machine.
+        await written;
+        await sleep(random.below(120));
+      });
+      if (kill % IN_START_EVERY === 1 && ++kill < KILLS[engine]) {
+        const starting = await daemon.spawn();
+        // It loads its program in the first third.
+        await killUnderLoad(daemon, acknowledged, { kill, isStarting: true }, () =>
+          sleep((startMs * (30 + random.below(80))) / 100),
+        );
+        expect(starting.signalCode, daemon.output.slice(-2_000)).toBe('SIGKILL');
+      }
+      const launchedAt = performance.now();
       await daemon.launch();
+      startMs = performance.now() - launchedAt;
       await verify(daemon, acknowledged, removed);
       for (const { id } of acknowledged.splice(0, Math.max(0, acknowledged.length - KEPT))) {
         expect((await daemon.call('DELETE', `/services/${id}`)).status).toBe(200);
         removed.add(id);
       }
     }
-    expect(acknowledged.length + removed.size).toBeGreaterThanOrEqual(KILLS[engine]);
+    expect(acknowledged.length + removed.size).toBeGreaterThanOrEqual(KILLS[engine] * (1 - 1 / IN_START_EVERY));
     await untilRunning(daemon, 'steady', 2);
     const name = 'label=com.docker.swarm.service.name=steady';
     const now = await daemon.dockerOk(['ps', '-q', '--no-trunc', '--filter', name]);
@@ -74,12 +81,35 @@ describe.each<EngineKind>(['embedded', 'docker'])('kill -9 of the daemon on the 
   }, 1_800_000);
 });
 
-/** Creates services and updates their labels until the daemon dies. */
+/** Clients call until `moment` resolves, which is given the first answer to a write. */
+async function killUnderLoad(
+  daemon: Daemon,
+  acknowledged: Acknowledged[],
+  { kill, isStarting = false }: { readonly kill: number; readonly isStarting?: boolean },
+  moment: (written: Promise<void>) => Promise<void>,
+): Promise<void> {
+  const load = new AbortController();
+  const first = Promise.withResolvers<void>();
+  const note = (entry: Acknowledged): void => {
+    acknowledged.push(entry);
+    first.resolve();
+  };
+  const writers = Promise.all(
+    Array.from({ length: WRITERS }, (_, i) => write(daemon, note, `${kill}-${i}`, { signal: load.signal, isStarting })),
+  );
+  // A writer that finds something wrong ends the test.
+  await Promise.race([moment(first.promise), writers]);
+  await daemon.kill();
+  load.abort();
+  await writers;
+}
+
+/** Creates services and updates their labels, as soon as the daemon answers and until it dies. */
 async function write(
   daemon: Daemon,
   note: (entry: Acknowledged) => void,
   name: string,
-  signal: AbortSignal,
+  { signal, isStarting }: { readonly signal: AbortSignal; readonly isStarting: boolean },
 ): Promise<void> {
   for (let i = 0; !signal.aborted; i++) {
     const spec = (label: number) => ({
@@ -89,7 +119,11 @@ async function write(
       Mode: { Replicated: { Replicas: 0 } },
     });
     const created = await daemon.call('POST', '/services/create', spec(0)).catch(() => undefined);
-    if (created === undefined) return;
+    // One that is starting may say so.
+    if (created === undefined || (created.status === 503 && isStarting)) {
+      await sleep(RETRY_MS);
+      continue;
+    }
     expect(created.status, JSON.stringify(created.body)).toBe(201);
     const { ID: id } = created.body as { ID: string };
     const entry: Acknowledged = { name: spec(0).Name, id, label: 0, sent: 0 };

@@ -79,7 +79,17 @@ export class Daemon {
   }
 
   /** `program` is a bundle, also one of another version. */
-  async launch(program = 'dist/ruche.mjs'): Promise<void> {
+  async launch(program?: string): Promise<void> {
+    const child = await this.spawn(program);
+    const answers = async () => {
+      if (child.exitCode !== null) throw new Error(`the daemon ended with ${child.exitCode}: ${this.#output}`);
+      return (await this.get('/_ping').catch(() => undefined))?.status === 200;
+    };
+    await until('the daemon answers', answers, START_TIMEOUT_MS);
+  }
+
+  /** As `launch`, without waiting for it. */
+  async spawn(program = 'dist/ruche.mjs'): Promise<ChildProcess> {
     const { engine, dockerSocket, network, user } = this.#options;
     const flags = [
       '--socket',
@@ -104,11 +114,7 @@ export class Daemon {
         this.#output += chunk;
       });
     }
-    const answers = async () => {
-      if (child.exitCode !== null) throw new Error(`the daemon ended with ${child.exitCode}: ${this.#output}`);
-      return (await this.get('/_ping').catch(() => undefined))?.status === 200;
-    };
-    await until('the daemon answers', answers, START_TIMEOUT_MS);
+    return child;
   }
 
   async #writeConfiguration(): Promise<string> {
