@@ -6,6 +6,8 @@ const shared = {
   // No test waits for time to pass; this ends one that hangs, also on a machine that is busy.
   testTimeout: 60_000,
   hookTimeout: 60_000,
+  // Files of a thread share what they have loaded: loading it anew for each took longer than its tests.
+  isolate: false,
   // Node.js loads the sources itself, as it does for tools and benches: a quarter less processor time than through Vite.
   experimental: { viteModuleRunner: false, nodeLoader: false },
 } as const;
@@ -29,8 +31,6 @@ export default defineConfig({
           name: 'unit',
           include: ['src/**/*.test.ts', 'test/tidy/**/*.test.ts', 'bench/**/*.test.ts', 'test/conformance/**/*.test.ts'],
           exclude: ['**/*.e2e.test.ts', simulator],
-          // Files of a thread share what they have loaded: loading it anew for each took longer than its tests.
-          isolate: false,
         },
       },
       { test: { ...shared, name: 'simulator', include: [simulator] } },

@@ -13,7 +13,7 @@ export interface Bug {
   readonly often?: readonly FaultKind[];
   /** How long faults and requests come where it is looked for, ms: one that shows only once all is quiet needs few of them. */
   readonly turmoilMs?: number;
-  /** One that finds it, where the first does not: it is tried before all others, and costs no more than time once it finds it no more. */
+  /** One that finds it, where the first does not, or late: it is tried before all others, and costs no more than time once it finds it no more. */
   readonly seed?: number;
   /** The seams of one run that have it; `random` is that run's own. */
   readonly seams: (random: Random) => Partial<Seams>;

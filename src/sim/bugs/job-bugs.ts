@@ -20,6 +20,7 @@ export const jobBugs: readonly Bug[] = [
   {
     name: 'overrun-job',
     about: 'now and then a job begins one completion more than it may at once',
+    seed: 5,
     seams: (random) => ({
       loops: deciding((transactions, _view, context) =>
         transactions.map((transaction): Transaction => {

@@ -50,6 +50,7 @@ export const loopBugs: readonly Bug[] = [
   {
     name: 'double-replacement',
     about: 'now and then a task is created twice',
+    seed: 6,
     seams: (random) => ({
       loops: deciding((transactions, _view, context) =>
         transactions.map((transaction): Transaction => {
@@ -66,6 +67,7 @@ export const loopBugs: readonly Bug[] = [
   {
     name: 'unstopped-predecessor',
     about: 'a replacement is created and its predecessor not told to stop',
+    seed: 5,
     seams: (random) => ({
       loops: deciding((transactions) =>
         transactions.map((transaction): Transaction => {
@@ -93,7 +95,7 @@ export const loopBugs: readonly Bug[] = [
   {
     name: 'forgotten-preconditions',
     about: 'decisions are written though what they were decided on has changed',
-    seed: 36,
+    seed: 8,
     seams: () => ({
       loops: deciding((transactions) => transactions.map((transaction) => ({ ...transaction, preconditions: [] }))),
     }),
@@ -136,7 +138,7 @@ export const loopBugs: readonly Bug[] = [
   {
     name: 'resurrected-tasks',
     about: 'a task that was told to stop is told to run again',
-    seed: 10,
+    seed: 21,
     seams: (random) => ({
       loops: writingTasks((task, view) => {
         const before = view.get('task', task.ID);
@@ -156,7 +158,7 @@ export const loopBugs: readonly Bug[] = [
   {
     name: 'impatient-drain',
     about: 'a task that shall leave its drained node once it is replaced stops at once',
-    seed: 2,
+    seed: 4,
     seams: () => ({
       loops: writingTasks((task) =>
         task.Internal.LeaveBy === undefined ? task : { ...task, DesiredState: 'shutdown' },

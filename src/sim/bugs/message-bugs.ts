@@ -19,7 +19,7 @@ export const messageBugs: readonly Bug[] = [
     name: 'lost-increment',
     about: 'now and then an increment is not sent, and the next ones hide it',
     turmoilMs: 30_000,
-    seed: 5,
+    seed: 10,
     // What was lost comes again with the next session.
     often: [],
     seams: (random) => {
@@ -132,7 +132,8 @@ export const messageBugs: readonly Bug[] = [
   {
     name: 'mistaken-removal',
     about: 'now and then a node whose session ends takes that for its removal',
-    seed: 5,
+    turmoilMs: 40_000,
+    seed: 13,
     seams: (random) => ({
       toAgent: (message) =>
         message.kind === 'sessionEnded' && happens(random, 1 / 2) ? { ...message, removed: true } : message,

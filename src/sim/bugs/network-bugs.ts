@@ -100,7 +100,7 @@ export const networkBugs: readonly Bug[] = [
   {
     name: 'reused-vxlan-id',
     about: 'a network gets the VXLAN ids of the one that was removed last',
-    seed: 4,
+    seed: 23,
     seams: () => {
       const known = new Map<string, Network['Allocated']>();
       const optionsOfLastGone = (view: View) =>

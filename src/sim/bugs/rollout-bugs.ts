@@ -63,7 +63,7 @@ export const rolloutBugs: readonly Bug[] = [
   {
     name: 'unlimited-attempts',
     about: 'restarts are not counted',
-    seed: 2,
+    seed: 7,
     often: ['unhealthy', 'engineFails'],
     seams: () => ({ loops: seeingTemplates(restarted({ MaxAttempts: 0 })) }),
   },
