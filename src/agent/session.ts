@@ -3,6 +3,7 @@ import type { NodeDescription, NodeId, NodeRole, TaskId } from '../model/index.t
 import type {
   AgentConnection,
   Assignments,
+  ClusterLevel,
   Fence,
   ManagerMessage,
   RemoteManager,
@@ -68,6 +69,7 @@ export interface ToldOfCluster {
   readonly managers: readonly RemoteManager[];
   readonly role: NodeRole;
   readonly trust?: Trust | undefined;
+  readonly level?: ClusterLevel | undefined;
   /** Of the manager that tells. */
   readonly epoch?: number | undefined;
 }
@@ -195,7 +197,7 @@ export class Session {
 
   #opened(message: Extract<ManagerMessage, { kind: 'session' }>): void {
     if (this.#id !== undefined) return;
-    const { sessionId, epoch, managers, role, trust } = message;
+    const { sessionId, epoch, managers, role, trust, level } = message;
     if (epoch !== undefined && epoch < (this.#options.fence()?.epoch ?? 0)) {
       this.#end('the manager’s epoch is older than what this node obeyed');
       return;
@@ -207,7 +209,7 @@ export class Session {
     this.#onOpened();
     this.#options.log.info({ sessionId }, 'session opened');
     this.#options.onOpened(managers);
-    if (managers !== undefined && role !== undefined) this.#options.onTold({ managers, role, trust, epoch });
+    if (managers !== undefined && role !== undefined) this.#options.onTold({ managers, role, trust, level, epoch });
     this.#beat();
     this.#sendStatuses();
     this.#alarms.arm('description', DESCRIPTION_CHECK_MS, () => this.checkDescription());

@@ -76,6 +76,7 @@ const managerMessages: readonly ManagerMessage[] = [
   { kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs: 5000, managers, role: 'worker' },
   { kind: 'cluster', managers, role: 'manager' },
   { kind: 'cluster', managers, role: 'worker', trust: { rootCertificates: ['pem'], wantedIssuer: 'key' } },
+  { kind: 'cluster', managers, role: 'worker', level: { featureLevel: 2, featureVersion: '0.2.0' } },
   { kind: 'sessionEnded', reason: 'node was removed', removed: true, fence },
   {
     kind: 'openLogs',

@@ -29,6 +29,7 @@ export type {
   AgentMessage,
   AssignedTask,
   Assignments,
+  ClusterLevel,
   Fence,
   ManagerMessage,
   RemoteManager,

@@ -73,6 +73,12 @@ export interface RemoteManager {
   readonly address: string;
 }
 
+/** `FeatureLevel` and `FeatureVersion` of the cluster. */
+export interface ClusterLevel {
+  readonly featureLevel: number;
+  readonly featureVersion?: string;
+}
+
 /** Whom a node is to trust now. */
 export interface Trust {
   /** PEM. */
@@ -167,6 +173,7 @@ export type ManagerMessage =
       /** What the node is to the cluster now. */
       readonly role?: NodeRole;
       readonly trust?: Trust;
+      readonly level?: ClusterLevel;
     }
   /** The same again when it is different. */
   | {
@@ -174,6 +181,7 @@ export type ManagerMessage =
       readonly managers: readonly RemoteManager[];
       readonly role: NodeRole;
       readonly trust?: Trust;
+      readonly level?: ClusterLevel;
     }
   | { readonly kind: 'heartbeatAck'; readonly heartbeatPeriodMs: number }
   | { readonly kind: 'assignments'; readonly assignments: Assignments }

@@ -175,6 +175,7 @@ export const logRecord = object({ stream: oneOf('stdout', 'stderr'), at: filledT
 const managers = list(object({ nodeId: filledText, address: text }));
 const role = oneOf('worker', 'manager');
 const trust = object({ rootCertificates: list(text, 16) }, { wantedIssuer: text });
+const level = object({ featureLevel: count }, { featureVersion: text });
 
 export const agentMessageShapes: Readonly<Record<string, Shape>> = {
   askTrust: object({ version: oneOf(1) }),
@@ -221,9 +222,9 @@ export const managerMessageShapes: Readonly<Record<string, Shape>> = {
   joinRefused: object({ why: oneOf('token', 'other'), text }),
   session: object(
     { version: oneOf(1), sessionId: filledText, heartbeatPeriodMs: count },
-    { epoch: count, managers, role, trust },
+    { epoch: count, managers, role, trust, level },
   ),
-  cluster: object({ managers, role }, { trust }),
+  cluster: object({ managers, role }, { trust, level }),
   heartbeatAck: object({ heartbeatPeriodMs: count }),
   assignments: object({ assignments }),
   withdrawn: object({ tasks: list(filledText) }),

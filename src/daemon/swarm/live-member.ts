@@ -317,7 +317,7 @@ export class LiveMember {
     this.#roles.follow();
   }
 
-  #told({ managers, role, trust, epoch }: ToldOfCluster): void {
+  #told({ managers, role, trust, level, epoch }: ToldOfCluster): void {
     if (this.#isEnding) return;
     const warn = (event: string) => (error: unknown) =>
       this.#options.context.log.warn({ error: messageOf(error) }, event);
@@ -325,6 +325,9 @@ export class LiveMember {
       this.#part?.noteManagers(managers);
       this.#keep({ managers }).catch(warn('managers not written down'));
     }
+    // A manager has it from its own state.
+    if (this.#part === undefined && level !== undefined && level.featureLevel !== this.#member.featureLevel)
+      this.#keep(level).catch(warn('feature level not written down'));
     this.#identity.trust(trust?.rootCertificates ?? []).catch(warn('root certificates not written down'));
     this.#wanted = [role, trust?.wantedIssuer];
     // One that manages still would ask itself, and those who took its role would not know the answer.

@@ -29,7 +29,7 @@ export interface Member {
   readonly advertiseInterface?: string | undefined;
   /** What its containers run on; absent where an earlier version made the member. */
   readonly engine?: Configuration['engine'];
-  /** What its cluster used when this node managed it last, so that a start with a version that can't go on with it touches nothing. */
+  /** What its cluster used when this node heard of it last, so that a start with a version that can't go on with it touches nothing. */
   readonly featureLevel?: number;
   readonly featureVersion?: string;
   /** As last told. A manager knows them from its own state. */

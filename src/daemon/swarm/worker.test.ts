@@ -6,6 +6,8 @@ import type { ResolvedJoin } from '../../api/index.ts';
 import type { NodeId, ServiceId } from '../../model/index.ts';
 import { put, serviceObject } from '../../store/testing.ts';
 import { wallClock } from '../system.ts';
+import { readMember } from './member-file.ts';
+import { SwarmDirectory } from './swarm-directory.ts';
 import type { SwarmNode } from './swarm-node.ts';
 import { change, initAt, TestNodes } from './testing/nodes.ts';
 import { ownPlace } from './testing/place.ts';
@@ -178,4 +180,10 @@ test('a worker that the swarm has removed says so, stays so over a restart, and 
   await again.leave(signal);
   await again.join(joining, signal);
   expect(again.membership()).toMatchObject({ kind: 'active', role: 'worker' });
+});
+
+test('a worker writes down the feature level of its swarm, by which a version that does not know it refuses to start', async () => {
+  await cluster();
+  const { memberFile } = new SwarmDirectory(join(directory, 'node2'));
+  await expect.poll(() => readMember(memberFile)).toMatchObject({ role: 'worker', featureLevel: 1 });
 });

@@ -12,6 +12,7 @@ import type { AgentMessage, Fence, LogOptions, LogRecord, ManagerConnection, Rem
 import type { Changed, Commit } from '../../store/index.ts';
 import { Arrival, NO_CONTACT, type OpenSession, refuse } from './arrival.ts';
 import { AssignmentSender } from './assignment-sender.ts';
+import { ClusterTerms } from './cluster-terms.ts';
 import { Deadlines, PERIODS, spreadPeriodMs } from './deadlines.ts';
 import { NetworkNews } from './network-news.ts';
 import { NodeStates } from './node-states.ts';
@@ -23,7 +24,6 @@ import { SessionTable } from './session-table.ts';
 import { StatusIntake } from './status-intake.ts';
 import { answerStranger } from './strangers.ts';
 import { taskLogs } from './task-logs.ts';
-import { TrustedRoots } from './trusted-roots.ts';
 import { Withdrawals } from './withdrawals.ts';
 
 /** Connections, with a session or on the way to one. Each costs about 20 KB and its node's share of heartbeats. */
@@ -46,14 +46,14 @@ export class Dispatcher {
   readonly #networks: NetworkNews;
   /** Of tasks that are to be stopped from balancers. */
   readonly withdrawals: Withdrawals;
-  readonly #trusted: TrustedRoots;
+  readonly #terms: ClusterTerms;
   #toldManagers: readonly RemoteManager[] = [];
   #connections = 0;
   #isRunning = false;
 
   constructor(options: DispatcherOptions) {
     this.#options = options;
-    this.#trusted = new TrustedRoots(options.view);
+    this.#terms = new ClusterTerms(options.view);
     const wanted = (node: Node) => this.#states.wanted(node, this.#sessions.get(node.ID));
     this.#states = new NodeStates(options.nodeId, options.storeNow);
     this.#registrations = new Registrations(options.awakeNow);
@@ -84,7 +84,7 @@ export class Dispatcher {
   start(): void {
     this.#isRunning = true;
     this.#toldManagers = this.#options.managers();
-    this.#trusted.noteTold();
+    this.#terms.noteTold();
     this.#networks.start();
     this.withdrawals.start((nodeId) => this.#sessions.has(nodeId));
     this.#nodes.start();
@@ -162,18 +162,18 @@ export class Dispatcher {
     this.#assignments.flushSoon();
     this.withdrawals.noteCommit();
     const managers = this.#options.managers();
-    const hasNewRoots = commit.changes.some(({ table }) => table === 'cluster') && this.#trusted.areNews;
-    if (managers === this.#toldManagers && !hasNewRoots) return;
+    const hasNewTerms = commit.changes.some(({ table }) => table === 'cluster') && this.#terms.areNews;
+    if (managers === this.#toldManagers && !hasNewTerms) return;
     this.#toldManagers = managers;
-    this.#trusted.noteTold();
-    // Walks all sessions when a manager came, went or moved, and when the cluster changes its root.
+    this.#terms.noteTold();
+    // Walks all sessions when a manager came, went or moved, and when the cluster changes its root or its level.
     for (const session of this.#sessions.values()) this.#tellCluster(session);
   }
 
   #tellCluster(session: Session): void {
     const node = this.#options.view.get('node', session.nodeId);
     if (node !== undefined)
-      session.send({ kind: 'cluster', managers: this.#options.managers(), ...this.#trusted.place(node) });
+      session.send({ kind: 'cluster', managers: this.#options.managers(), ...this.#terms.place(node) });
   }
 
   /** A snapshot took the place of what `view` showed: agents get everything anew. */
@@ -248,7 +248,7 @@ export class Dispatcher {
       epoch: fence().epoch,
       heartbeatPeriodMs: this.#nextBeatMs(session),
       managers: managers(),
-      ...this.#trusted.place(node),
+      ...this.#terms.place(node),
     });
     this.#networks.follow(session, node);
     this.#assignments.sendComplete(session);
