@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { request } from 'node:http';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { apiCallOk } from './harness/api-call.ts';
 import { until } from './harness/command.ts';
 import { LabSwarm } from './harness/lab-swarm.ts';
@@ -33,10 +33,10 @@ async function notesOf(host: string): Promise<readonly Note[]> {
 const elections = async (host: string) => (await notesOf(host)).filter(({ msg }) => msg === 'leadership changed');
 
 /** Reads a stream of the API for as long as it lasts; tells how much came so far. */
-function drain(host: string, method: string, path: string, body?: unknown) {
+function drain(socketPath: string, method: string, path: string, body?: unknown) {
   let bytes = 0;
   const headers = { 'content-type': 'application/json' };
-  const call = request({ socketPath: swarm.socketOf(host), method, path, headers }, (response) => {
+  const call = request({ socketPath, method, path, headers }, (response) => {
     response.on('data', (chunk: Buffer) => {
       bytes += chunk.length;
     });
@@ -80,10 +80,13 @@ test('a manager gets a large snapshot over a slow link that output floods, and n
   const AttachStdout = true;
   const exec = { AttachStdout, Cmd: ['sh', '-c', writing] };
   const { Id } = (await ask('POST', `/containers/${running?.Id}/exec`, exec)) as { readonly Id: string };
+  const ended = new AbortController();
+  onTestFinished(() => ended.abort());
+  const fromAfar = await swarm.remoteSocketOf(leader, other, ended.signal);
   await swarm.limitLinks(LINK_MBIT);
   const floods = [
-    drain(leader, 'POST', `/exec/${Id}/start`, { Detach: false, Tty: false }),
-    drain(other, 'GET', '/services/flood/logs?stdout=true&follow=true'),
+    drain(fromAfar, 'POST', `/exec/${Id}/start`, { Detach: false, Tty: false }),
+    drain(swarm.socketOf(other), 'GET', '/services/flood/logs?stdout=true&follow=true'),
   ];
   const begunAt = performance.now();
   const before = [await elections(leader), await elections(other)];

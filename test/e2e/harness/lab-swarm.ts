@@ -1,5 +1,7 @@
+import { spawn } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { findLab, hostOf, type Lab, partLab, pathsOf } from '../../../src/lab/index.ts';
-import { keyOf, namespaceOf, portOf } from '../../../src/lab/plan/names.ts';
+import { addressOf, keyOf, namespaceOf, portOf } from '../../../src/lab/plan/names.ts';
 import { processesWith } from '../../../src/lab/processes.ts';
 import type { Node } from '../../../src/model/index.ts';
 import { apiCall } from './api-call.ts';
@@ -47,6 +49,24 @@ export class LabSwarm {
 
   logOf(host: string): string {
     return pathsOf(this.lab, { name: host }).log;
+  }
+
+  /** A socket by which a client on host `from` speaks to the API of `host`, over the links between them; good until `signal` fires. */
+  async remoteSocketOf(host: string, from: string, signal: AbortSignal): Promise<string> {
+    const relay = (name: string, ...ends: string[]) => {
+      const inside = ['ip', 'netns', 'exec', namespaceOf(this.lab, hostOf(this.lab, name))];
+      const child = spawn('setpriv', ['--pdeathsig', 'KILL', ...inside, 'socat', ...ends], { stdio: 'ignore' });
+      signal.addEventListener('abort', () => child.kill(), { once: true });
+    };
+    const socket = `${this.socketOf(from)}.${host}`;
+    relay(host, 'TCP-LISTEN:2375', `UNIX-CONNECT:${this.socketOf(host)}`);
+    relay(
+      from,
+      `UNIX-LISTEN:${socket}`,
+      `TCP:${addressOf(this.lab, hostOf(this.lab, host))}:2375,retry=50,interval=0.1`,
+    );
+    await until('the relay listens', async () => existsSync(socket));
+    return socket;
   }
 
   /** The manager that leads, as soon as one knows. */
