@@ -78,6 +78,9 @@ export async function succeed(command: string, args: readonly string[], options:
 const REST_MS = 25;
 /** Rests this many times as long as a look took: a test that waits through the CLI must not take the processor from what it waits for. */
 const RESTS_PER_LOOK = 3;
+/** And for this share of the time that it has waited, up to `LONGEST_REST_MS`: what takes seconds is not asked for forty times in each. */
+const SHARE_OF_WAIT = 0.1;
+const LONGEST_REST_MS = 200;
 
 /** Polls until `probe` gives something; for conditions that nothing announces. */
 export async function until<T>(
@@ -85,14 +88,19 @@ export async function until<T>(
   probe: () => Promise<T | undefined | false>,
   timeoutMs = 20_000,
 ): Promise<T> {
-  const deadline = performance.now() + timeoutMs;
+  const begunAt = performance.now();
+  const deadline = begunAt + timeoutMs;
   for (;;) {
     const lookedAt = performance.now();
     const found = await probe();
     if (found !== undefined && found !== false) return found;
     const now = performance.now();
     if (now > deadline) throw new Error(`${what} did not come true within ${timeoutMs} ms`);
-    const restMs = Math.max(REST_MS, RESTS_PER_LOOK * (now - lookedAt));
+    const restMs = Math.max(
+      REST_MS,
+      RESTS_PER_LOOK * (now - lookedAt),
+      Math.min(LONGEST_REST_MS, SHARE_OF_WAIT * (now - begunAt)),
+    );
     await new Promise((resolve) => setTimeout(resolve, Math.min(restMs, deadline - now)));
   }
 }
