@@ -26,6 +26,7 @@ function ask(...managers: ReadonlyArray<ReturnType<typeof manager>>): Promise<No
   return confirmedRole(
     { call: call as Peers['call'] },
     managers.map((_, at) => String(at) as NodeId),
+    new AbortController().signal,
   );
 }
 
@@ -41,4 +42,16 @@ test('a manager that is behind and cut off is passed over', async () => {
 test('where no manager can tell, the node is not taken for a worker', async () => {
   await expect(ask(manager('worker'), manager('worker'))).rejects.toBeInstanceOf(Unavailable);
   await expect(ask()).rejects.toThrow('knows of no other manager');
+});
+
+test('a node that stops asks nobody else', async () => {
+  const stopping = new AbortController();
+  let asked = 0;
+  const call = async () => {
+    asked++;
+    stopping.abort();
+    throw new Unavailable('manager-starting');
+  };
+  await expect(confirmedRole({ call }, ['a', 'b'] as NodeId[], stopping.signal)).rejects.toThrow('aborted');
+  expect(asked).toBe(1);
 });

@@ -7,11 +7,16 @@ import { nodeRole, type Peers } from '../../rpc/index.ts';
  * This node's role as of now, by the word of a majority: asks the managers one after the other. Rejects with what the last one said when none
  * can tell, which says nothing of the role.
  */
-export async function confirmedRole(peers: Pick<Peers, 'call'>, managers: readonly NodeId[]): Promise<NodeRole> {
+export async function confirmedRole(
+  peers: Pick<Peers, 'call'>,
+  managers: readonly NodeId[],
+  signal: AbortSignal,
+): Promise<NodeRole> {
   let last: unknown = new Unavailable('peer-unreachable', { reason: 'this node knows of no other manager' });
   for (const manager of managers) {
+    signal.throwIfAborted();
     try {
-      const { isManager } = await peers.call(manager, nodeRole, undefined);
+      const { isManager } = await peers.call(manager, nodeRole, undefined, { signal });
       return isManager ? 'manager' : 'worker';
     } catch (error) {
       last = error;

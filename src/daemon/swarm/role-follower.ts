@@ -49,7 +49,7 @@ export class RoleFollower {
   /** Changes of the role, one after the other. */
   #following: Promise<void> = Promise.resolve();
   #cancelRetry: Cancel = () => undefined;
-  #isEnding = false;
+  readonly #ending = new AbortController();
 
   constructor(options: RoleFollowerOptions) {
     this.#options = options;
@@ -106,7 +106,7 @@ export class RoleFollower {
 
   /** The role stays as it is from now on. */
   hold(): void {
-    this.#isEnding = true;
+    this.#ending.abort();
   }
 
   /** Ends the manager part; its connections stay open. */
@@ -118,7 +118,7 @@ export class RoleFollower {
   }
 
   async #changeRole(): Promise<void> {
-    if (this.#isEnding || this.#toldRole === undefined) return;
+    if (this.#ending.signal.aborted || this.#toldRole === undefined) return;
     const { context, identity, peers, known } = this.#options;
     const { clock, log } = context;
     try {
@@ -133,6 +133,7 @@ export class RoleFollower {
         else await this.#promote();
       }
     } catch (error) {
+      if (error === this.#ending.signal.reason) return;
       log.error({ role: this.#toldRole, error: messageOf(error) }, 'role not taken up');
       this.#followLater(PROMOTION_RETRY_MS);
     }
@@ -153,7 +154,7 @@ export class RoleFollower {
     const { member, peers, known } = this.#options;
     if (member().role === 'worker' || this.#isLogLost) return false;
     if (this.#isRemoved || this.#roleByItsState() === 'worker') return false;
-    return (await confirmedRole(peers, known.inTurn())) === 'manager';
+    return (await confirmedRole(peers, known.inTurn(), this.#ending.signal)) === 'manager';
   }
 
   /** Never where its own state has come that far, whatever the member file says. */
