@@ -2,7 +2,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import type { NodeId } from '../../model/index.ts';
+import type { NodeId, NodeRole } from '../../model/index.ts';
 import { requireKnownLevel } from './known-level.ts';
 import { writeMember } from './member-file.ts';
 import { SwarmDirectory } from './swarm-directory.ts';
@@ -15,12 +15,12 @@ beforeEach(async () => {
 });
 afterEach(() => rm(stateDirectory, { recursive: true, force: true }));
 
-async function leftAt(featureLevel?: number): Promise<void> {
+async function leftAt(featureLevel?: number, role: NodeRole = 'manager'): Promise<void> {
   const directory = new SwarmDirectory(stateDirectory);
   await directory.make();
   const place = { advertiseHost: 'a', advertisePort: 1, listenHost: 'a', listenPort: 1 };
   const level = featureLevel === undefined ? {} : { featureLevel, featureVersion: '0.7.0' };
-  await writeMember(directory.memberFile, { nodeId: 'n' as NodeId, role: 'manager', ...place, managers: [], ...level });
+  await writeMember(directory.memberFile, { nodeId: 'n' as NodeId, role, ...place, managers: [], ...level });
 }
 
 test('a version that knows the level of its swarm may start, and so may one in no swarm', async () => {
@@ -40,6 +40,13 @@ test.each([
 ])('one that does not know level %i is refused with the version to install', async (level, words) => {
   await leftAt(level);
   await expect(requireKnownLevel(stateDirectory, '0.1.0')).rejects.toThrow(words);
+});
+
+test('a worker is refused for a level that is too high, and not for a low one, which may have risen while it was off', async () => {
+  await leftAt(7, 'worker');
+  await expect(requireKnownLevel(stateDirectory, '0.1.0')).rejects.toThrow('install Ruche 0.7.0');
+  await leftAt(0, 'worker');
+  await requireKnownLevel(stateDirectory, '0.1.0');
 });
 
 test('a manager writes the level of its swarm beside the log', async () => {

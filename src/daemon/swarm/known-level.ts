@@ -14,7 +14,9 @@ export async function requireKnownLevel(stateDirectory: string, version: string)
   const { featureLevel: FeatureLevel, featureVersion } = member;
   const cluster = { FeatureLevel, ...(featureVersion !== undefined && { FeatureVersion: featureVersion }) };
   const refusal = levelRefusal(cluster, rucheVersion(version));
-  if (refusal !== undefined) throw refusal;
+  // The level rises without workers that are down: whether it is still too low only the managers know.
+  const mayHaveRisen = member.role === 'worker' && refusal?.code === 'version-too-new';
+  if (refusal !== undefined && !mayHaveRisen) throw refusal;
 }
 
 async function memberOf(stateDirectory: string): Promise<Member | undefined> {
