@@ -1,15 +1,21 @@
 import { planOf, type Scenario } from '../plan/index.ts';
 import type { RunResult } from '../run.ts';
 import type { Shrunk } from '../shrink/shrink.ts';
+import type { Arguments } from './arguments.ts';
 
 const TAIL_LINES = 40;
 
 /** A failing run for a person: what broke, the last lines of its trace, and how to see it again. */
-export function failureText(result: RunResult, managers: number): string {
+export function failureText(
+  result: RunResult,
+  { plan, managers, minutes }: Pick<Arguments, 'plan' | 'managers' | 'minutes'>,
+): string {
   const { failure, seed, tail } = result;
   const head = `seed ${seed}: ${failure?.invariant} does not hold after ${seconds(failure?.atMs ?? 0)} s:\n  ${failure?.text}`;
-  const several = managers === 1 ? '' : ` --managers ${managers}`;
-  return `${head}\n\n${tail.slice(-TAIL_LINES).join('\n')}\n\nAgain: npm run sim -- --seed ${seed}${several} --trace\n`;
+  const flags = Object.entries({ seed, plan, managers: managers === 1 ? undefined : managers, minutes }).flatMap(
+    ([name, value]) => (value === undefined ? [] : `--${name} ${value}`),
+  );
+  return `${head}\n\n${tail.slice(-TAIL_LINES).join('\n')}\n\nAgain: npm run sim -- ${flags.join(' ')} --trace\n`;
 }
 
 export function shrunkText({ scenario, result, runs }: Shrunk, from: Scenario): string {

@@ -48,13 +48,9 @@ export function* seedJobs([from, to]: readonly [number, number]) {
 }
 
 /** Prints a failure, and its shortest form that is found; that one is kept as a plan file. */
-export async function showFailure(
-  result: RunResult,
-  { shrinks }: Pick<Arguments, 'shrinks'>,
-  { plan, signal, write }: Shell,
-): Promise<void> {
-  write(`${failureText(result, plan.cluster.managers)}\n`);
-  if (!shrinks) return;
+export async function showFailure(result: RunResult, given: Arguments, { plan, signal, write }: Shell): Promise<void> {
+  write(`${failureText(result, given)}\n`);
+  if (!given.shrinks) return;
   const scenario = drawScenario(plan, result.seed);
   const shrunk = await shrink(scenario, result, { signal });
   const file = join(FAILURES, `seed-${scenario.seed}.json`);

@@ -1,6 +1,8 @@
+import { hash } from 'node:crypto';
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { messageOf } from '../../base/index.ts';
 import { playAll } from '../crew/crew.ts';
+import type { Plan } from '../plan/index.ts';
 import type { RunResult } from '../run.ts';
 import type { Arguments } from './arguments.ts';
 import { coverageText } from './report.ts';
@@ -15,6 +17,8 @@ interface Progress {
   readonly version: 1;
   readonly plan: string;
   readonly turmoilMs: number;
+  /** Of all that the plan says: under another one a seed is another run. */
+  readonly digest: string;
   /** The next seed to play. */
   next: number;
   runs: number;
@@ -35,7 +39,7 @@ export async function soak(given: Arguments, file: string, shell: Shell): Promis
   const [from, to] = given.seeds;
   let progress: Progress;
   try {
-    progress = readProgress(file, { plan: plan.name, turmoilMs: plan.turmoilMs, from });
+    progress = readProgress(file, plan, from);
   } catch (error) {
     write(`${messageOf(error)}\n`);
     return 2;
@@ -60,15 +64,26 @@ export async function soak(given: Arguments, file: string, shell: Shell): Promis
   return Object.keys(progress.failed).length > 0 ? 1 : 0;
 }
 
-function readProgress(file: string, wanted: { plan: string; turmoilMs: number; from: number }): Progress {
-  const { plan, turmoilMs, from } = wanted;
-  const fresh = { version: 1, plan, turmoilMs, next: from, runs: 0, events: 0, virtualMs: 0, elapsedMs: 0 } as const;
+function readProgress(file: string, wanted: Plan, from: number): Progress {
+  const { name: plan, turmoilMs } = wanted;
+  const digest = hash('sha256', JSON.stringify(wanted));
+  const fresh = {
+    version: 1,
+    plan,
+    turmoilMs,
+    digest,
+    next: from,
+    runs: 0,
+    events: 0,
+    virtualMs: 0,
+    elapsedMs: 0,
+  } as const;
   if (!existsSync(file)) return { ...fresh, failed: {}, counts: {} };
   // Written by this command; another version or plan is refused below.
   const read = JSON.parse(readFileSync(file, 'utf8')) as Progress;
-  if (read.version !== 1 || read.plan !== plan || read.turmoilMs !== turmoilMs)
+  if (read.version !== 1 || read.digest !== digest)
     throw new Error(
-      `${file} is of another soak (plan ${read.plan}, ${read.turmoilMs} ms): name another with --progress`,
+      `${file} is of another soak (plan ${read.plan} as it was then, ${read.turmoilMs} ms): name another with --progress`,
     );
   return read;
 }
