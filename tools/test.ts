@@ -33,7 +33,7 @@ function vitest(name: string, config: string): Step {
 /** Whole clusters on virtual time: enough to reach every fault and rare branch. */
 const SEEDS = '200';
 /** The same with managers that also lose each other; such a seed takes twice as long, or longer. */
-const CLUSTER_SEEDS = '50';
+const CLUSTER_SEEDS = '60';
 /** To yield to the other tests they need a session of their own that is nice: Linux shares its processors between sessions first. */
 const yielding = ['sh', '-c', '{ echo 19 > /proc/self/autogroup; } 2> /dev/null; exec nice -n 19 "$@"', 'sh'];
 const simulator = [

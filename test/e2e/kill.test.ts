@@ -98,9 +98,9 @@ async function killUnderLoad(
     Array.from({ length: WRITERS }, (_, i) => write(daemon, note, `${kill}-${i}`, { signal: load.signal, isStarting })),
   );
   // A writer that finds something wrong ends the test.
-  await Promise.race([moment(first.promise), writers]);
-  await daemon.kill();
-  load.abort();
+  await Promise.race([moment(first.promise), writers])
+    .then(() => daemon.kill())
+    .finally(() => load.abort());
   await writers;
 }
 
