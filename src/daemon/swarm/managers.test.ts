@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { cp, readdir, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import type { NodeId, NodeRole } from '../../model/index.ts';
 import { put, serviceObject } from '../../store/testing.ts';
 import { wallClock } from '../system.ts';
@@ -103,6 +103,27 @@ test('a worker that is promoted becomes a manager while it runs, and a worker ag
 
   await give(first, id, 'manager');
   await expect.poll(() => has(second, 'alone'), PATIENCE).toBe(true);
+}, 120_000);
+
+test('a manager that was demoted while it was off comes back as a worker, also where its part as a manager can not start', async () => {
+  const [place, own] = [ownPlace(), ownPlace()];
+  const first = await nodes.open('node1');
+  await first.init(initAt(place), signal);
+  const [second, third] = [await nodes.open('node2'), await nodes.open('node3')];
+  await joinAs('manager', second, first, place.address, own);
+  await joinAs('manager', third, first, place.address);
+  const id = idOf(second);
+  await expect.poll(() => statusOf(first, idOf(third))?.Reachability, PATIENCE).toBe('reachable');
+  await second.stop();
+  await give(first, id, 'worker');
+  await expect.poll(() => first.manager()?.view().get('node', id)?.Internal.Role, PATIENCE).toBe('worker');
+  // So it hears nothing of the log, and has to ask.
+  const taken = createServer().listen(own.port, own.host);
+  onTestFinished(() => void taken.close());
+  await once(taken, 'listening');
+  const again = await nodes.open('node2');
+  await expect.poll(() => again.membership(), PATIENCE).toMatchObject({ kind: 'active', role: 'worker' });
+  await expect.poll(() => readdir(join(nodes.directory, 'node2', 'swarm', 'log')), PATIENCE).toEqual([]);
 }, 120_000);
 
 test('a manager that leaves is none for the others either, also one that could not start: they go on', async () => {
