@@ -34,6 +34,15 @@ test('a roll-out that is resumed, and fails again, leaves a history within its l
   expect(failure).toBeUndefined();
 });
 
+// Found by the simulator: the invariant missed that the daemon had been back.
+test.each([
+  [952, 250_000],
+  [1873, 125_000],
+])('a node that loses its power again within a second of its return has its time anew: seed %i', async (seed, untilMs) => {
+  const { failure } = await runScenario({ scenario: drawScenario(defaultPlan, seed), untilMs });
+  expect(failure).toBeUndefined();
+});
+
 // No fault of an ordered connection leads to it: what is lost there ends the session.
 test.each([2, 3])('parts of complete sets that are lost are asked for again: seed %i', async (seed) => {
   const random = new SeededRandom(seed);

@@ -36,7 +36,8 @@ export const nodesShownAsTheyAre: Invariant = {
       looked: (view) => {
         for (const host of world.hosts.values()) {
           if (world.daemon(host) !== undefined) goneSince.delete(host);
-          else if (!goneSince.has(host)) goneSince.set(host, world.timeline.now);
+          // Also where it was back for a moment between two looks.
+          else if ((goneSince.get(host) ?? -1) < host.startedAt) goneSince.set(host, world.timeline.now);
         }
         if (view === undefined) return;
         checkDescriptions(world, view);
