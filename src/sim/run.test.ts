@@ -43,6 +43,12 @@ test.each([
   expect(failure).toBeUndefined();
 });
 
+// Found by the simulator, seed 2546: the invariant took the task that leaves for the one that stays.
+test('a task waits on its drained node for a replacement also when the spec of that one is rolled back', async () => {
+  const { failure } = await runScenario({ scenario: drawScenario(defaultPlan, 2546), untilMs: 100_000 });
+  expect(failure).toBeUndefined();
+});
+
 // No fault of an ordered connection leads to it: what is lost there ends the session.
 test.each([2, 3])('parts of complete sets that are lost are asked for again: seed %i', async (seed) => {
   const random = new SeededRandom(seed);

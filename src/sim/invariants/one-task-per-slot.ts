@@ -62,12 +62,14 @@ function checkPlace(world: World, view: View, task: Task, handovers: Handovers):
 
 /**
  * How many are wanted, and whether the one that is to stay runs already: the newest of the service's spec. After a roll-back that may be an
- * older task than the one that has to go, and still wait for room.
+ * older task than the one that has to go, and still wait for room. One that is about to leave a drained node does not stay, whatever its spec.
  */
 function handoverOf(view: View, task: Task): { readonly wanted: number; readonly isOver: boolean } {
   const wanted = tasksOfPlace(view, task).filter(({ DesiredState }) => DesiredState === 'running');
   const specVersion = view.get('service', task.ServiceID)?.Internal.SpecVersion;
-  const ofSpec = wanted.filter(({ Internal }) => Internal.SpecVersion === specVersion);
+  const ofSpec = wanted.filter(
+    ({ Internal }) => Internal.SpecVersion === specVersion && Internal.LeaveBy === undefined,
+  );
   let newest: Task | undefined;
   for (const one of ofSpec.length > 0 ? ofSpec : wanted)
     if (newest === undefined || one.Version.Index > newest.Version.Index) newest = one;
