@@ -49,6 +49,12 @@ test('a task waits on its drained node for a replacement also when the spec of t
   expect(failure).toBeUndefined();
 });
 
+// Found by the simulator, seed 9630: fifteen looks in a row never found all news arrived.
+test('a cluster converges beside a service with a published port that fails four times a second', async () => {
+  const { failure } = await runScenario({ scenario: drawScenario(defaultPlan, 9630) });
+  expect(failure).toBeUndefined();
+});
+
 // No fault of an ordered connection leads to it: what is lost there ends the session.
 test.each([2, 3])('parts of complete sets that are lost are asked for again: seed %i', async (seed) => {
   const random = new SeededRandom(seed);

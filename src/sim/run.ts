@@ -90,10 +90,13 @@ class Settling {
   isOver = false;
   settledMs: number | undefined;
   readonly #world: World;
+  readonly #look: () => string | undefined;
   #calmLooks = 0;
+  #lastMissing: string | undefined;
 
   constructor(world: World) {
     this.#world = world;
+    this.#look = convergence(world);
   }
 
   looked(): void {
@@ -108,7 +111,8 @@ class Settling {
     // Failures of what is seldom asked of an engine would come minutes later.
     for (const { engine } of hosts.values()) engine.failNoMore();
     this.#bringBack();
-    const missing = convergence(this.#world);
+    const missing = this.#look();
+    this.#lastMissing = missing ?? this.#lastMissing;
     this.#calmLooks = missing === undefined ? this.#calmLooks + 1 : 0;
     if (this.#calmLooks >= CALM_LOOKS) {
       this.isOver = true;
@@ -116,7 +120,7 @@ class Settling {
       if (contradiction !== undefined) this.#world.fail('reads-are-current', contradiction);
       this.settledMs = nowMs - calmMs;
     } else if (nowMs > calmMs + scenario.plan.settleMs) {
-      this.#world.fail('convergence', `${scenario.plan.settleMs / 1000} s after the last fault: ${missing}`);
+      this.#world.fail('convergence', `${scenario.plan.settleMs / 1000} s after the last fault: ${this.#lastMissing}`);
     }
   }
 
