@@ -9,8 +9,8 @@ import { earliest, settled, Worklist } from '../worklist.ts';
 import { isUnwanted, remove, surplusHistory } from './decide.ts';
 
 /**
- * Deletes tasks: unwanted ones once they ended, history beyond the limit. Looks only at slots that got a task or lost one, and at those of a roll-out when it ends. A task whose
- * addresses rest stays until they have: it is what says so.
+ * Deletes tasks: unwanted ones once they ended, history beyond the limit. Looks only at slots that got a task or lost one, and at those of a
+ * roll-out when it ends. A task whose addresses rest stays until they have: it is what says so.
  */
 export function reapLoop(): Loop {
   const slots = new Worklist<SlotKey>('reap');
