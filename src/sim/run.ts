@@ -1,7 +1,7 @@
 import { messageOf } from '../base/index.ts';
 import { branchCounter } from './branches.ts';
 import { applyFault } from './faults/apply.ts';
-import { convergence } from './invariants/convergence.ts';
+import { convergence, networksUnknown } from './invariants/convergence.ts';
 import { invariants, observersOf } from './invariants/index.ts';
 import type { Scenario } from './plan/index.ts';
 import { drive, ms } from './virtual/index.ts';
@@ -23,6 +23,9 @@ const MAX_EVENTS_AT_ONCE = 20_000;
 
 /** Looks in a row, one a second, that must find the cluster as it should be: as long as the bounds of what managers do at once. */
 const CALM_LOOKS = 15;
+
+/** What the news of a commit takes to the nodes of a calm cluster, at most. */
+const NEWS_TAKES = ms(20);
 
 export interface RunOptions {
   readonly scenario: Scenario;
@@ -90,13 +93,16 @@ class Settling {
   isOver = false;
   settledMs: number | undefined;
   readonly #world: World;
-  readonly #look: () => string | undefined;
   #calmLooks = 0;
   #lastMissing: string | undefined;
+  #committedAt = 0;
 
   constructor(world: World) {
     this.#world = world;
-    this.#look = convergence(world);
+  }
+
+  committed(): void {
+    this.#committedAt = this.#world.timeline.now;
   }
 
   looked(): void {
@@ -111,9 +117,13 @@ class Settling {
     // Failures of what is seldom asked of an engine would come minutes later.
     for (const { engine } of hosts.values()) engine.failNoMore();
     this.#bringBack();
-    const missing = this.#look();
+    const unmet = convergence(this.#world);
+    const missing = unmet ?? networksUnknown(this.#world);
     this.#lastMissing = missing ?? this.#lastMissing;
-    this.#calmLooks = missing === undefined ? this.#calmLooks + 1 : 0;
+    // A look that meets news on its way is not calm, and says nothing against those before it either.
+    const isOnItsWay = unmet === undefined && timeline.now - this.#committedAt < NEWS_TAKES;
+    if (missing === undefined) this.#calmLooks++;
+    else if (!isOnItsWay) this.#calmLooks = 0;
     if (this.#calmLooks >= CALM_LOOKS) {
       this.isOver = true;
       const [contradiction] = this.#world.ledger.contradictions();

@@ -25,23 +25,10 @@ import { placeText } from './places.ts';
 /** Roll-outs that go on, so that the cluster is not where it is going. */
 const underWay: ReadonlySet<string> = new Set(['updating', 'rollback_started']);
 
-/** Gives the look, one a second, that says in a sentence what the cluster is not yet; nothing where it is as its specs say. */
-export function convergence(world: World): () => string | undefined {
-  let unknownBefore: ReadonlySet<string> = new Set();
-  return () => {
-    const view = world.view();
-    if (view === undefined) return 'no manager serves';
-    const missing = missingIn(world, view);
-    if (missing !== undefined) return missing;
-    // Beside a service that fails several times a second some news is always on its way: none may be so for two looks.
-    const unknown = new Set(networksUnknown(world, view));
-    const [lasting] = unknown.intersection(unknownBefore);
-    unknownBefore = unknown;
-    return lasting;
-  };
-}
-
-function missingIn(world: World, view: View): string | undefined {
+/** What the cluster is not yet, but for what nodes know of networks: one sentence; nothing where it is as its specs say. */
+export function convergence(world: World): string | undefined {
+  const view = world.view();
+  if (view === undefined) return 'no manager serves';
   const { newest } = world.ledger;
   if (view.index < newest) return `the store is at entry ${view.index}, and clients were told of ${newest}`;
   for (const node of view.list('node'))
@@ -157,16 +144,19 @@ function imageOfTask(view: View, task: Task): string {
 }
 
 /** Every node knows of its networks what it has to, and nothing that is over or no use to it. */
-function* networksUnknown(world: World, view: View): Iterable<string> {
+export function networksUnknown(world: World): string | undefined {
+  const view = world.view();
+  if (view === undefined) return undefined;
   for (const host of world.hosts.values()) {
     const wanted = new Map<string, NetworkFact>();
     for (const network of toldNetworks(view, view.get('node', host.nodeId)))
       for (const fact of factsOfNetwork(view, network, host.nodeId)) wanted.set(networkFactKey(fact), fact);
     for (const [key, fact] of wanted)
       if (!equalCanonical(host.networkFacts.get(key), fact))
-        yield `${host.name} knows of ${key}: ${JSON.stringify(host.networkFacts.get(key))}, not ${JSON.stringify(fact)}`;
-    for (const key of host.networkFacts.keys()) if (!wanted.has(key)) yield `${host.name} still knows of ${key}`;
+        return `${host.name} knows of ${key}: ${JSON.stringify(host.networkFacts.get(key))}, not ${JSON.stringify(fact)}`;
+    for (const key of host.networkFacts.keys()) if (!wanted.has(key)) return `${host.name} still knows of ${key}`;
   }
+  return undefined;
 }
 
 /** Store and machines agree: what is said to run has a container that runs, and nothing else does. */

@@ -2,6 +2,7 @@ import {
   ADDRESS_REST_MS,
   isTerminal,
   restartPolicy,
+  runningSince,
   type Service,
   type Task,
   taskHistoryLimit,
@@ -62,12 +63,18 @@ function placesOverLimit(view: View): ReadonlyMap<string, string> {
     const rows = 1 + Math.min(maxAttempts, triedAgain(service, tasks));
     const counted = tasks.some(hasSlot) ? maxAttempts + rows + live : 2 * maxAttempts + live;
     const limit = maxAttempts > 0 ? counted : taskHistoryLimit(view.cluster()?.Spec ?? {});
-    // The last task of a slot that has finished stays, whatever the limit; during a roll-out the one that it made, and what came in its stead.
-    const isRolling = ['updating', 'rollback_started'].includes(service.UpdateStatus?.State ?? '');
-    if (tasks.length > limit && ended > (isRolling ? 2 : 1))
+    // The last task of a slot that has finished stays, whatever the limit.
+    if (tasks.length > limit && ended > (hasGivenUpTry(service, tasks) ? 2 : 1))
       over.set(place, `${service.Spec.Name}: ${tasks.length} tasks in a slot, ${ended} of them over, limit ${limit}`);
   }
   return over;
+}
+
+/** Whether a roll-out is under way whose task here was given up before it ran: that stays, with the one that is judged in its stead. */
+function hasGivenUpTry({ UpdateStatus, Internal: { SpecVersion } }: Service, tasks: readonly Task[]): boolean {
+  if (UpdateStatus?.State !== 'updating' && UpdateStatus?.State !== 'rollback_started') return false;
+  const tries = tasks.filter(({ Internal }) => Internal.ByUpdate === true && Internal.SpecVersion === SpecVersion);
+  return tries.some((task) => task.Status.State === 'shutdown' && runningSince(task) === undefined);
 }
 
 /** How often a roll-out that was resumed has tried the spec in vain after earlier tasks of it: each such try begins a row of its own. */
