@@ -11,8 +11,8 @@ const KILLS: Readonly<Record<EngineKind, number>> = {
   embedded: Number(process.env.KILLS ?? 180),
   docker: Number(process.env.KILLS ?? 20),
 };
-/** One kill of so many meets the start after the one before: the log is being read and cut, containers are being found again. */
-const IN_START_EVERY = 4;
+/** After one kill of so many, one more meets the start: the log is being read and cut, containers are being found again. */
+const IN_START_EVERY = 8;
 const WRITERS = 4;
 const RETRY_MS = 25;
 /** What is looked at after each kill: older services are removed again, so that the last kill costs what the first did. */
@@ -55,7 +55,7 @@ describe.each<EngineKind>(['embedded', 'docker'])('kill -9 of the daemon on the 
         await written;
         await sleep(random.below(120));
       });
-      if (kill % IN_START_EVERY === 1 && ++kill < KILLS[engine]) {
+      if (kill % IN_START_EVERY === 1) {
         const starting = await daemon.spawn();
         // It loads its program in the first third.
         await killUnderLoad(daemon, acknowledged, { kill, isStarting: true }, () =>
@@ -72,7 +72,7 @@ describe.each<EngineKind>(['embedded', 'docker'])('kill -9 of the daemon on the 
         removed.add(id);
       }
     }
-    expect(acknowledged.length + removed.size).toBeGreaterThanOrEqual(KILLS[engine] * (1 - 1 / IN_START_EVERY));
+    expect(acknowledged.length + removed.size).toBeGreaterThanOrEqual(KILLS[engine]);
     await untilRunning(daemon, 'steady', 2);
     const name = 'label=com.docker.swarm.service.name=steady';
     const now = await daemon.dockerOk(['ps', '-q', '--no-trunc', '--filter', name]);
@@ -88,6 +88,7 @@ async function killUnderLoad(
   { kill, isStarting = false }: { readonly kill: number; readonly isStarting?: boolean },
   moment: (written: Promise<void>) => Promise<void>,
 ): Promise<void> {
+  const name = isStarting ? `${kill}-start` : `${kill}`;
   const load = new AbortController();
   const first = Promise.withResolvers<void>();
   const note = (entry: Acknowledged): void => {
@@ -95,7 +96,7 @@ async function killUnderLoad(
     first.resolve();
   };
   const writers = Promise.all(
-    Array.from({ length: WRITERS }, (_, i) => write(daemon, note, `${kill}-${i}`, { signal: load.signal, isStarting })),
+    Array.from({ length: WRITERS }, (_, i) => write(daemon, note, `${name}-${i}`, { signal: load.signal, isStarting })),
   );
   // A writer that finds something wrong ends the test.
   await Promise.race([moment(first.promise), writers])
