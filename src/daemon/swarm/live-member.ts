@@ -326,8 +326,11 @@ export class LiveMember {
       this.#keep({ managers }).catch(warn('managers not written down'));
     }
     // A manager has it from its own state.
-    if (this.#part === undefined && level !== undefined && level.featureLevel !== this.#member.featureLevel)
-      this.#keep(level).catch(warn('feature level not written down'));
+    if (this.#member.role === 'worker' && level !== undefined && level.featureLevel !== this.#member.featureLevel) {
+      const { featureLevel, featureVersion } = level;
+      const since = featureVersion !== undefined && { featureVersion };
+      this.#keep({ featureLevel, ...since }).catch(warn('feature level not written down'));
+    }
     this.#identity.trust(trust?.rootCertificates ?? []).catch(warn('root certificates not written down'));
     this.#wanted = [role, trust?.wantedIssuer];
     // One that manages still would ask itself, and those who took its role would not know the answer.
