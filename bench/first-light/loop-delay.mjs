@@ -1,5 +1,5 @@
-// Loaded into a daemon that is measured: says at its end by how much its event loop was late. A daemon does not look for itself, for two
-// hundred looks a second are most of what an idle one would cost.
+// Loaded into a daemon that is measured: says at its end by how much its event loop was late. One without metrics does not look for itself,
+// for two hundred looks a second are most of what an idle one would cost.
 import { writeSync } from 'node:fs';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { isMainThread } from 'node:worker_threads';

@@ -42,20 +42,10 @@ const losses: Readonly<Record<string, (world: World, node: NodeId) => void>> = {
 };
 
 test.each(
-  Object.entries(losses),
-)('a new task whose node is %s before it runs is judged by its replacement', (_how, lose) => {
+  Object.entries(losses).flatMap(([how, lose]) => [5, 1].map((limit) => [how, limit, lose] as const)),
+)('a new task whose node is %s before it runs is judged by its replacement, with a history of %i', (_how, limit, lose) => {
   const { world, ID } = running(1);
-  world.agents.behave('bad', { missing: true, prepareMs: 20_000 });
-  world.updateService(ID, toImageWith('bad', { Parallelism: 1, FailureAction: 'rollback' }));
-  world.run(2);
-  lose(world, world.placed(ID).NodeID);
-  world.run(600);
-  expect([stateOf(world, ID), world.running(ID).length]).toEqual(['rollback_completed', 1]);
-});
-
-test.each(Object.entries(losses))('it is also where no history is kept: %s', (_how, lose) => {
-  const { world, ID } = running(1);
-  world.setHistoryLimit(1);
+  world.setHistoryLimit(limit);
   world.agents.behave('bad', { missing: true, prepareMs: 20_000 });
   world.updateService(ID, toImageWith('bad', { Parallelism: 1, FailureAction: 'rollback' }));
   world.run(2);
