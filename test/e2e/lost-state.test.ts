@@ -54,7 +54,13 @@ test('state whose files can not be written any more ends the daemon; containers 
 
 test('state that is removed under the daemon ends it before it acknowledges what no disk holds; containers live on', async () => {
   const pid = await pidOf(container);
-  await rm(join(daemon.directory, 'state', 'swarm'), { recursive: true });
+  // It stands still meanwhile: an agent that has just started writes its file anew, into a directory that is being emptied.
+  process.kill(daemon.pid, 'SIGSTOP');
+  try {
+    await rm(join(daemon.directory, 'state', 'swarm'), { recursive: true });
+  } finally {
+    process.kill(daemon.pid, 'SIGCONT');
+  }
   await endsAtTheNextWrite(/removed/);
   expect(await readdir(`/proc/${pid}/task`)).not.toEqual([]);
   await daemon.launch();
