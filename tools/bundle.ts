@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
-import { chmod } from 'node:fs/promises';
-import { join } from 'node:path';
-import { build, type Plugin } from 'esbuild';
+import { chmod, mkdir, writeFile } from 'node:fs/promises';
+import { dirname, join, resolve } from 'node:path';
+import { type BuildOptions, build, type Plugin } from 'esbuild';
 
 /** First version of Node.js that Ruche runs on. */
 const NODE_MAJOR = 24;
@@ -30,61 +30,85 @@ const partsOfUndici: Plugin = {
     onResolve({ filter: /^undici$/ }, () => ({ path: join(import.meta.dirname, 'undici.mjs') })),
 };
 
+/** What all programs are made with. Names stay, for stack traces: it is the size that makes a start slow. */
+const common = {
+  bundle: true,
+  write: false,
+  alias,
+  platform: 'node',
+  // What it is written in parses from here on; what runs it is the prelude's to say.
+  target: 'node18',
+  format: 'cjs',
+  minifyWhitespace: true,
+  minifySyntax: true,
+  legalComments: 'none',
+  logLevel: 'warning',
+} as const satisfies BuildOptions;
+
+/** Makes a program the text of a function, as `withCompiledCode` takes it. */
+const asFunction = { banner: { js: '(function(require,bundleUrl){' }, footer: { js: '})' } };
+
 /** The program of the thread that runs a manager's log: a fifth of all, so that it begins at once. */
-export function logThreadProgram(plugins: Plugin[] = []): Promise<string> {
-  return programOf("import { runLogThread } from './src/daemon/log-thread/thread.ts'; void runLogThread();", plugins);
+export async function logThreadProgram(plugins: Plugin[] = []): Promise<string> {
+  const contents = "import { runLogThread } from './src/daemon/log-thread/thread.ts'; void runLogThread();";
+  return withCompiledCode('ruche-log', await programOf(contents, { plugins, ...asFunction }), 'require');
 }
 
 /** The program of the process that keeps a node's names and ports, and a name for it. */
 export async function keeperProgram(plugins: Plugin[] = []): Promise<{ readonly text: string; readonly id: string }> {
-  const text = await programOf("import { runKeeper } from './src/network/keeper/run.ts'; void runKeeper();", plugins);
-  return { text, id: createHash('sha256').update(text).digest('hex').slice(0, 12) };
+  const contents = "import { runKeeper } from './src/network/keeper/run.ts'; void runKeeper();";
+  const text = await programOf(contents, { plugins });
+  return { text, id: idOf(text) };
 }
 
-async function programOf(contents: string, plugins: Plugin[]): Promise<string> {
-  const { outputFiles } = await build({
-    stdin: { contents, resolveDir: join(import.meta.dirname, '..') },
-    bundle: true,
-    alias,
-    plugins,
-    write: false,
-    platform: 'node',
-    target: 'node18',
-    format: 'cjs',
-    minifyWhitespace: true,
-    minifySyntax: true,
-    legalComments: 'none',
-    logLevel: 'warning',
-  });
-  return outputFiles[0]?.text ?? '';
-}
-
-/** Bundles daemon and CLI into one file, which starts in half the time of the sources. Plugins are for tests, which make other versions. */
+/**
+ * Bundles daemon and CLI into one file, which starts in half the time of the sources. Beside it come the licences of what is in it, and the
+ * map from the places of its stack traces to the sources. Plugins are for tests, which make other versions.
+ */
 export async function bundle(outfile: string, plugins: Plugin[] = []): Promise<void> {
-  await build({
+  const [logThread, keeper] = await Promise.all([logThreadProgram(plugins), keeperProgram(plugins)]);
+  const { outputFiles } = await build({
+    ...common,
+    ...asFunction,
     entryPoints: ['src/cli/main.ts'],
     outfile,
-    bundle: true,
-    alias,
     plugins: [partsOfUndici, ...plugins],
-    platform: 'node',
-    // What it is written in parses from here on; what runs it is the prelude's to say.
-    target: 'node18',
-    format: 'cjs',
     define: {
       'import.meta.url': 'bundleUrl',
-      LOG_THREAD_PROGRAM: JSON.stringify(await logThreadProgram(plugins)),
-      KEEPER_PROGRAM: JSON.stringify(await keeperProgram(plugins)),
+      LOG_THREAD_PROGRAM: JSON.stringify(logThread),
+      KEEPER_PROGRAM: JSON.stringify(keeper),
       // Where it is defined, undici leaves out its second parser of HTTP, an experiment.
       esbuildDetection: 'true',
     },
-    // Names stay, for stack traces: it is the size that makes a start slow, all of it being parsed.
-    minifyWhitespace: true,
-    minifySyntax: true,
-    sourcemap: 'linked',
-    legalComments: 'linked',
-    logLevel: 'warning',
-    banner: { js: prelude },
+    sourcemap: 'external',
+    legalComments: 'external',
   });
+  await mkdir(dirname(outfile), { recursive: true });
+  for (const { path, text } of outputFiles) {
+    const isProgram = path === resolve(outfile);
+    await writeFile(
+      path,
+      isProgram ? `${prelude}\n${await withCompiledCode('ruche', text, 'require, bundleUrl')}` : text,
+    );
+  }
   await chmod(outfile, 0o755);
+}
+
+/** A program that holds another as text, and runs it with the code that was compiled for it before; `given` are its arguments. */
+async function withCompiledCode(name: string, text: string, given: string): Promise<string> {
+  const loader = await programOf("export { load } from './tools/compiled-code.ts';", {
+    format: 'iife',
+    globalName: 'loader',
+  });
+  return `${loader}loader.load(${JSON.stringify({ name, id: idOf(text), text })})(${given});\n`;
+}
+
+async function programOf(contents: string, options: Omit<BuildOptions, 'write'>): Promise<string> {
+  const stdin = { contents, resolveDir: join(import.meta.dirname, '..') };
+  const { outputFiles } = await build({ ...common, ...options, stdin });
+  return outputFiles[0]?.text ?? '';
+}
+
+function idOf(text: string): string {
+  return createHash('sha256').update(text).digest('hex').slice(0, 12);
 }

@@ -49,7 +49,7 @@ const ask = async (service: string, name: string) => askSteadily(await namespace
 /** The same program, but for what it calls that of its keeper. */
 async function makeOther(): Promise<string> {
   const text = await readFile('dist/ruche.mjs', 'utf8');
-  const other = text.replace(/(?<=\bid:")[0-9a-f]{12}(?=")/, 'of another version');
+  const other = text.replace(/(?<=\bid:\\")[0-9a-f]{12}(?=\\")/, 'of another version');
   if (other === text) throw new Error('the bundle names no program for its keeper');
   const file = join(daemon.directory, 'other.mjs');
   await writeFile(file, other);
