@@ -12,9 +12,14 @@ export function readingScript(planned: readonly Item[]): string {
     // To start a program costs more than what it is asked. Addresses come with all about their links; a batch has one family of routes.
     `printf '%s\\n' address route 'neigh show nud permanent' | ip -j -d -batch -`,
     'ip -j -6 route',
-    'bridge -j fdb',
+    // Entries of a device that is not planned go with it.
+    planned.some((item) => item.kind === 'link' && item.type === 'vxlan') ? 'bridge -j fdb' : 'echo',
     `for f in ${files.join(' ')}; do v=; [ ! -e $f ] || read v < $f; printf '%s ' "\${v:--}"; done; echo`,
-    ...FAMILIES.map((family) => `nft -j list table ${tableOf(family)} 2> /dev/null || echo`),
+    // nft lists one table a run, and most namespaces have one, or none.
+    'tables=$(nft list tables 2> /dev/null)',
+    ...FAMILIES.map(tableOf).map(
+      (table) => `case $tables in *'${table}'*) nft -j list table ${table} 2> /dev/null || echo ;; *) echo ;; esac`,
+    ),
     ...tunnelsOf(planned).map(
       ({ name }) => `echo "$(wg show ${name} listen-port) $(wg show ${name} allowed-ips | tr '\\t\\n' ' ,')"`,
     ),
