@@ -37,13 +37,12 @@ export function encodeStateHeader(seed: Uint8Array): Uint8Array {
 export function* encodeBatch(seed: Uint8Array, batch: number, changes: readonly StateChange[]): Generator<Uint8Array> {
   for (const [at, change] of changes.entries()) {
     const body = packr.pack(withoutCredentials(change));
-    const bytes = new Uint8Array(FRAME_HEADER_BYTES + body.length);
-    const view = new DataView(bytes.buffer);
-    view.setUint32(0, body.length);
-    view.setUint32(4, batch);
-    view.setUint32(8, changes.length - 1 - at);
+    const bytes = Buffer.allocUnsafe(FRAME_HEADER_BYTES + body.length);
+    bytes.writeUInt32BE(body.length, 0);
+    bytes.writeUInt32BE(batch, 4);
+    bytes.writeUInt32BE(changes.length - 1 - at, 8);
     bytes.set(body, FRAME_HEADER_BYTES);
-    view.setUint32(12, checksum(seed, bytes));
+    bytes.writeUInt32BE(checksum(seed, bytes), 12);
     yield bytes;
   }
 }

@@ -31,7 +31,7 @@ const agentMessages: readonly AgentMessage[] = [
     kind: 'logs',
     sessionId: 's',
     stream: 1,
-    records: [{ stream: 'stderr', at: '2026-01-02T03:04:05.000000006Z', bytes: Uint8Array.of(0, 255) }],
+    records: [{ stream: 'stderr', at: '2026-01-02T03:04:05.000000006Z', bytes: Buffer.of(0, 255) }],
   },
   { kind: 'logsEnded', sessionId: 's', stream: 1, error: 'gone' },
   {

@@ -54,7 +54,8 @@ function encode(message: AgentMessage | ManagerMessage): Uint8Array {
   const body = packr.pack(message);
   const sizeBytes = body.byteLength + 1;
   checkSize(message.kind, sizeBytes);
-  const bytes = new Uint8Array(sizeBytes);
+  // From Node's pool: memory of its own costs a small message as much as packing it.
+  const bytes = Buffer.allocUnsafe(sizeBytes);
   bytes[0] = FORMAT_VERSION;
   bytes.set(body, 1);
   return bytes;

@@ -38,7 +38,7 @@ export function encodeTransaction(transaction: Transaction): Uint8Array {
       limit: `${MAX_TRANSACTION_BYTES} bytes`,
     });
   }
-  return new Uint8Array(body);
+  return Buffer.from(body);
 }
 
 /** Bytes that an encoded transaction takes in an entry. */
@@ -70,7 +70,7 @@ export function joinEntry(header: EntryHeader, transactions: readonly Uint8Array
 export function entryAt(bytes: Uint8Array, storeTime: Instant): Uint8Array {
   // No entry: whoever reads it says so.
   if (bytes.length < HEADER_BYTES) return bytes;
-  const timed = bytes.slice();
+  const timed = new Uint8Array(bytes);
   new DataView(timed.buffer).setFloat64(5, storeTime);
   return timed;
 }

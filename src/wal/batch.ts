@@ -20,10 +20,9 @@ export function encodeBatch({ records, hardState }: Batch): Uint8Array {
   const vote = hardState === undefined ? undefined : Buffer.from(hardState.vote, 'utf8');
   let size = 1 + (vote === undefined ? 0 : 18 + vote.length) + 4;
   for (const record of records) size += recordBytes(record);
-  const bytes = Buffer.alloc(size);
-  let at = 1;
+  const bytes = Buffer.allocUnsafe(size);
+  let at = bytes.writeUInt8(hardState === undefined ? 0 : 1, 0);
   if (hardState !== undefined && vote !== undefined) {
-    bytes.writeUInt8(1, 0);
     writeNumber(bytes, hardState.term, 1);
     writeNumber(bytes, hardState.commit, 9);
     bytes.writeUInt16BE(vote.length, 17);

@@ -61,7 +61,7 @@ export function frameBytes(sealedLength: number): number {
 export function encodeFrame(seed: Uint8Array, number: number, sealed: readonly Uint8Array[]): Uint8Array {
   const length = sealed.reduce((sum, part) => sum + part.length, 0);
   assert(length <= MAX_FRAME_BYTES, 'what is written can be read again', { length });
-  const bytes = Buffer.alloc(frameBytes(length));
+  const bytes = Buffer.allocUnsafe(frameBytes(length)).fill(0, FRAME_HEADER_BYTES + length);
   bytes.writeUInt32BE(FRAME_MAGIC, 0);
   bytes.writeUInt32BE(length, 4);
   writeNumber(bytes, number, 8);
@@ -108,8 +108,10 @@ export function endOfContent(file: Uint8Array): number {
   return end;
 }
 
+/** Filled anew for each check. */
+const fields = Buffer.alloc(SEED_BYTES + 12);
+
 function check(seed: Uint8Array, number: number, length: number): Uint8Array {
-  const fields = Buffer.alloc(SEED_BYTES + 12);
   fields.set(seed.subarray(0, SEED_BYTES));
   writeNumber(fields, number, SEED_BYTES);
   fields.writeUInt32BE(length, SEED_BYTES + 8);

@@ -58,7 +58,8 @@ export class Sealer {
 }
 
 function nonce(number: number): Uint8Array {
-  const bytes = Buffer.alloc(12);
+  const bytes = Buffer.allocUnsafe(12);
+  bytes.writeUInt32BE(0, 0);
   bytes.writeUInt32BE(Math.floor(number / 2 ** 32), 4);
   bytes.writeUInt32BE(number >>> 0, 8);
   return bytes;

@@ -3,7 +3,7 @@ import { Unavailable } from '../../base/index.ts';
 import { decodeMessage, encodeMessage, type MemberMessage } from './message-codec.ts';
 
 const envelope = { from: 'n1', to: 'n2', term: 7 };
-const bytes = Uint8Array.of(1, 2, 3);
+const bytes = Buffer.of(1, 2, 3);
 const configuration = { voters: ['n1'], learners: ['n2'], outgoingVoters: [] };
 
 const messages: readonly MemberMessage[] = [
@@ -18,7 +18,7 @@ const messages: readonly MemberMessage[] = [
     previousTerm: 6,
     entries: [
       { index: 2 ** 40 + 1, term: 7, kind: 'command', bytes },
-      { index: 2 ** 40 + 2, term: 7, kind: 'no-op', bytes: new Uint8Array(0) },
+      { index: 2 ** 40 + 2, term: 7, kind: 'no-op', bytes: Buffer.alloc(0) },
     ],
     commit: 9,
     wantsAnswer: true,

@@ -19,6 +19,11 @@ interface Field {
   readonly read: (value: unknown) => unknown;
 }
 
+interface RecordField extends Required<Field> {
+  /** As `read`, into an object that has other fields. */
+  readonly readInto: (values: Record<string, unknown>, value: unknown) => unknown;
+}
+
 const count: Field = {
   read: (value) => {
     if (typeof value !== 'number' || !Number.isSafeInteger(value) || value < 0) throw new Error('no count');
@@ -45,21 +50,21 @@ const names: Field = {
 };
 
 /** As the values of its fields, in their order: names would be most of a heartbeat. */
-function record(fields: Readonly<Record<string, Field>>): Required<Field> {
+function record(fields: Readonly<Record<string, Field>>): RecordField {
   const known = Object.entries(fields);
+  const readInto: RecordField['readInto'] = (values, value) => {
+    if (!Array.isArray(value) || value.length < known.length) throw new Error('fields are missing');
+    let at = 0;
+    for (const [name, { read }] of known) values[name] = read(value[at++]);
+    return values;
+  };
   return {
     write: (value) => {
       const values = value as Readonly<Record<string, unknown>>;
       return known.map(([name, { write }]) => (write === undefined ? values[name] : write(values[name])));
     },
-    read: (value) => {
-      if (!Array.isArray(value) || value.length < known.length) throw new Error('fields are missing');
-      const values: Record<string, unknown> = {};
-      known.forEach(([name, { read }], at) => {
-        values[name] = read(value[at]);
-      });
-      return values;
-    },
+    read: (value) => readInto({}, value),
+    readInto,
   };
 }
 
@@ -95,7 +100,7 @@ const error: Field = {
 };
 
 /** The number of a kind is its place here. */
-const kinds: ReadonlyArray<readonly [MemberMessage['kind'], Required<Field>]> = [
+const kinds: ReadonlyArray<readonly [MemberMessage['kind'], RecordField]> = [
   ['pre-vote', record({ term: count, lastIndex: count, lastTerm: count })],
   ['pre-vote-response', record({ term: count, isGranted: flag, removedAt: count })],
   ['vote', record({ term: count, lastIndex: count, lastTerm: count, isTransfer: flag })],
@@ -128,7 +133,8 @@ export function encodeMessage(message: MemberMessage, epoch?: number): Uint8Arra
   const number = numbers.get(message.kind) ?? -1;
   const fields = kinds[number]?.[1].write(message);
   const body = packr.pack(epoch === undefined ? [number, fields] : [number, fields, epoch]);
-  const encoded = new Uint8Array(body.length + 1);
+  // From Node's pool: memory of its own costs a heartbeat more than packing it.
+  const encoded = Buffer.allocUnsafe(body.length + 1);
   encoded[0] = FORMAT_VERSION;
   encoded.set(body, 1);
   return encoded;
@@ -144,7 +150,7 @@ export function decodeMessage(encoded: Uint8Array, from: MemberId, to: MemberId)
     if (codec === undefined) throw new Error(`no known kind: ${String(number)}`);
     const epoch = told === undefined ? undefined : count.read(told);
     // The fields of the kind were read one by one.
-    return { kind, from, to, epoch, ...(codec.read(fields) as object) } as HeardMessage;
+    return codec.readInto({ kind, from, to, epoch }, fields) as HeardMessage;
   } catch (cause) {
     throw new Refusal('message-malformed', { at: 'message of a manager', problem: messageOf(cause), cause });
   }

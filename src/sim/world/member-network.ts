@@ -13,11 +13,14 @@ interface Member {
   readonly process: Process;
   readonly link: Link;
   listener: MemberListener | undefined;
+  /** Its wires by lane and receiver: heartbeats must not make a key each. */
+  readonly out: Readonly<Record<MemberLane, Map<Member, Wire>>>;
 }
 
 interface Wire {
   readonly from: Member;
   readonly to: Member;
+  readonly lane: MemberLane;
   readonly channel: Channel;
 }
 
@@ -42,7 +45,7 @@ export class MemberNetwork {
   /** The transport of a manager that starts; the one before it on its machine is gone. */
   join(id: NodeId, process: Process, link: Link): MemberTransport {
     this.#leave(id);
-    const member: Member = { id, process, link, listener: undefined };
+    const member: Member = { id, process, link, listener: undefined, out: { control: new Map(), bulk: new Map() } };
     this.#members.set(id, member);
     return {
       send: (to, lane, message) => this.#send(member, to, lane, message),
@@ -94,16 +97,18 @@ export class MemberNetwork {
       this.#options.count('member message to nobody');
       return;
     }
-    const key = `${from.id} ${toId} ${lane}`;
-    const wire = this.#wires.get(key) ?? this.#connect(key, from, to);
-    if (this.#silences.has(`${from.id} ${toId}`)) {
+    const wire = from.out[lane].get(to) ?? this.#wireOf(from, to, lane);
+    if (this.#silences.size > 0 && this.#silences.has(`${from.id} ${toId}`)) {
       this.#options.count('member message unheard');
       return;
     }
     wire.channel.send({ kind: 'message', bytes });
   }
 
-  #connect(key: string, from: Member, to: Member): Wire {
+  #wireOf(from: Member, to: Member, lane: MemberLane): Wire {
+    const key = `${from.id} ${to.id} ${lane}`;
+    const known = this.#wires.get(key);
+    if (known !== undefined) return known;
     const { timeline, random, count } = this.#options;
     const onFault = (what: 'lost' | 'doubled' | 'held') => {
       count(`member message ${what}`);
@@ -118,7 +123,8 @@ export class MemberNetwork {
         if (item.kind === 'message') to.listener?.received(from.id, item.bytes);
       },
     );
-    const wire = { from, to, channel };
+    const wire = { from, to, lane, channel };
+    from.out[lane].set(to, wire);
     this.#wires.set(key, wire);
     return wire;
   }
@@ -127,7 +133,8 @@ export class MemberNetwork {
     const wire = this.#wires.get(key);
     if (wire === undefined) return;
     this.#wires.delete(key);
-    const { from, to } = wire;
+    const { from, to, lane } = wire;
+    from.out[lane].delete(to);
     from.process.post(() => from.listener?.disconnected(to.id));
     to.process.post(() => to.listener?.disconnected(from.id));
   }
