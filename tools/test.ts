@@ -35,25 +35,32 @@ const SEEDS = '200';
 /** The same with managers that also lose each other; such a seed takes twice as long, or longer. */
 const CLUSTER_SEEDS = '60';
 /** To yield to the other tests they need a session of their own that is nice: Linux shares its processors between sessions first. */
-const yielding = ['sh', '-c', '{ echo 19 > /proc/self/autogroup; } 2> /dev/null; exec nice -n 19 "$@"', 'sh'];
-const simulator = [
-  ...[...yielding, process.execPath, '--single-threaded-gc', '--enable-source-maps', 'tools/sim.ts'],
-  ...['--no-shrink', '--threads', '1'],
+const simulator = (nice: number) => [
+  ...['sh', '-c', `{ echo ${nice} > /proc/self/autogroup; } 2> /dev/null; exec nice -n ${nice} "$@"`, 'sh'],
+  ...[
+    process.execPath,
+    '--single-threaded-gc',
+    '--enable-source-maps',
+    'tools/sim.ts',
+    '--no-shrink',
+    '--threads',
+    '1',
+  ],
 ];
 
 /**
  * Wait for nothing, and no clock is theirs: they take the processor time that the other steps leave, and are shown after them. All at once
  * and with a thread each, for each thread compiles everything for itself. They keep all processors busy: V8's own threads for garbage would
- * only add to it.
+ * only add to it. The longest is the least nice, so that the end is not one processor's alone.
  */
 const simulations: Step[] = [
-  { name: 'sim', command: [...simulator, '--seeds', SEEDS, '--require-coverage'], hasOwnSession: true },
+  { name: 'sim', command: [...simulator(17), '--seeds', SEEDS, '--require-coverage'], hasOwnSession: true },
   {
     name: 'sim of managers',
-    command: [...simulator, '--seeds', CLUSTER_SEEDS, '--managers', '3', '--require-coverage'],
+    command: [...simulator(19), '--seeds', CLUSTER_SEEDS, '--managers', '3', '--require-coverage'],
     hasOwnSession: true,
   },
-  { name: 'self-test', command: [...simulator, '--self-test'], hasOwnSession: true },
+  { name: 'self-test', command: [...simulator(19), '--self-test'], hasOwnSession: true },
 ];
 
 const steps: Step[] = [

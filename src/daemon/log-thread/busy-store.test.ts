@@ -20,10 +20,8 @@ afterEach(() => nodes.dispose());
 
 /** Has this thread, on which all stores are, do nothing else. Gives whether `isSo` came true meanwhile. */
 function beBusy(isSo: () => boolean): boolean {
-  const end = performance.now() + BUSY_MS;
-  let wasSo = false;
-  while (performance.now() < end) wasSo ||= isSo();
-  return wasSo;
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, BUSY_MS);
+  return isSo();
 }
 
 const idOf = (node: SwarmNode): NodeId => {

@@ -1,5 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import type { Plugin } from 'esbuild';
+import { vi } from 'vitest';
 import { version } from '../../../src/cli/version.ts';
 import { featureLevels } from '../../../src/model/index.ts';
 import { bundle } from '../../../tools/bundle.ts';
@@ -31,6 +32,8 @@ export async function bundleLaterVersion(outfile: string): Promise<void> {
         });
     },
   };
-  await bundle(outfile, [plugin]);
+  // esbuild is written in Go too, and needs more memory than the programs for which the tests set a limit.
+  vi.stubEnv('GOMEMLIMIT', '1GiB');
+  await bundle(outfile, [plugin]).finally(() => vi.unstubAllEnvs());
   for (const { from } of changes) if (!changed.has(from)) throw new Error(`nothing to change: ${from}`);
 }
