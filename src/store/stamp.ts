@@ -39,6 +39,8 @@ export function stamped(
   const moves = before === undefined || change.newVersion === true;
   return {
     ...object,
+    // Asked for with each of its tasks; see `ownText`. Tasks have theirs from `heldTask`.
+    ID: change.table === 'task' ? object.ID : (before?.ID ?? ownText(object.ID)),
     Version: moves ? stamp.version : before.Version,
     CreatedAt: before === undefined ? stamp.at : before.CreatedAt,
     UpdatedAt: moves ? stamp.at : before.UpdatedAt,

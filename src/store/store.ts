@@ -201,7 +201,7 @@ export class Store implements View {
     if (table === 'service')
       this.#applyService(change, after as Service, before as Service | undefined, stamp, changes);
     else if (table === 'task') this.#writeTask(after as Task, before as Task | undefined, stamp, changes);
-    else this.#write<WritableTable>(table, object.ID, after, changes);
+    else this.#write<WritableTable>(table, after.ID, after, changes);
   }
 
   /** Takes its tasks and nodes out of `found`. Of one transaction, no other change writes a task that it assigns. */
