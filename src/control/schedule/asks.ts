@@ -61,7 +61,7 @@ export class AsksOfTemplates {
 
   of(template: TaskTemplate, ofNetworks = noNetworks): Asks {
     const wanted = wantedBy(template, ofNetworks);
-    if (wanted === undefined) return nothing;
+    if (wanted === undefined) return ANY_NODE;
     const [last] = this.#classes;
     if (last !== undefined && isSame(last.wanted, wanted)) return last.asks;
     const known = this.#classes.find((one) => isSame(one.wanted, wanted)) ?? { wanted, asks: asksOf(wanted) };
@@ -83,7 +83,7 @@ function isSame(a: Wanted, b: Wanted): boolean {
 }
 
 /** What most templates ask: any node will do. */
-const nothing: Asks = {
+export const ANY_NODE: Asks = {
   nodeKey: '',
   nanoCpus: 0,
   memoryBytes: 0,

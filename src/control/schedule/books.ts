@@ -3,7 +3,8 @@ import { type GenericResource, isTerminal, type Node, type NodeId, type Task, ty
 import type { View } from '../../store/index.ts';
 import { isAssigned, isLive, placementChanged } from '../tasks/index.ts';
 import { Candidate, FAILURE_MEMORY_MS, type Holding } from './candidate.ts';
-import { type Eligible, EligibleNodes } from './eligible.ts';
+import { EligibleNodes } from './eligible.ts';
+import type { Ladder } from './ladder.ts';
 import { type Request, ServiceAccounts } from './request.ts';
 import { Touched } from './touched.ts';
 
@@ -33,7 +34,7 @@ export class Books {
   readonly services = new ServiceAccounts();
   readonly #candidates = new Map<NodeId, Candidate>();
   readonly #entries = new IdMap<TaskId, Entry>();
-  readonly #eligible = new EligibleNodes();
+  readonly #eligible = new EligibleNodes(this.touched);
   /** Numbers of candidates that are gone. */
   readonly #unused: number[] = [];
   #nextNumber = 0;
@@ -56,13 +57,15 @@ export class Books {
     this.services.clear();
     this.#unused.length = 0;
     this.#nextNumber = 0;
-    this.#nodesChanged();
+    this.#eligible.clear();
+    this.#epoch++;
   }
 
   /** A node that was there when the leadership began, before any task is read. */
   addNode(node: Node): void {
-    this.#candidates.set(node.ID, this.#newCandidate(node));
-    this.#nodesChanged();
+    const candidate = this.#newCandidate(node);
+    this.#candidates.set(node.ID, candidate);
+    this.#eligible.judge(candidate);
   }
 
   /** A task that was there when the leadership began. Each once: a million times, nobody looks for what is not entered yet. */
@@ -80,9 +83,9 @@ export class Books {
     return this.#candidates.values();
   }
 
-  /** Nodes that may take such tasks as far as their tasks allow. */
-  eligible(request: Request): Eligible {
-    return this.#eligible.of(request, this.#candidates, this.touched);
+  /** Nodes that may take such tasks as far as their tasks allow, by the number of their tasks as of now. */
+  eligible({ asks }: Request): Ladder {
+    return this.#eligible.of(asks, this.#candidates);
   }
 
   /** To be called when all changes of tasks were read: a node that came is given what the account has for its tasks. */
@@ -94,15 +97,19 @@ export class Books {
       return;
     }
     if (node === undefined && before === undefined) return;
-    this.#nodesChanged();
+    this.#epoch++;
     news.nodes = true;
     if (before === undefined) {
       if (node !== undefined) this.#welcome(view, this.#newCandidate(node));
     } else if (node === undefined) {
+      this.#eligible.remove(before);
       before.isGone = true;
       this.#unused.push(before.at);
       this.#candidates.delete(id);
-    } else before.describe(node);
+    } else {
+      before.describe(node);
+      this.#eligible.judge(before);
+    }
   }
 
   /** Whether the account of this task is what reading it would make it: most changes of a task change nothing here. */
@@ -160,11 +167,7 @@ export class Books {
       entry.candidate = candidate;
       candidate.take(entry);
     }
-  }
-
-  #nodesChanged(): void {
-    this.#epoch++;
-    this.#eligible.clear();
+    this.#eligible.judge(candidate);
   }
 
   #enter(id: TaskId, entry: Entry): void {

@@ -1,55 +1,95 @@
+import { ANY_NODE, type Asks } from './asks.ts';
 import type { Candidate } from './candidate.ts';
 import { isEligible } from './filters.ts';
 import { Ladder } from './ladder.ts';
-import type { Request } from './request.ts';
 import type { Touched } from './touched.ts';
 
-/** Kinds of requests whose nodes are kept; of 10,000 nodes one takes 0.1 MB, with its ladder 1 MB. The one unused longest goes. */
+/** Kinds of requests whose nodes are kept; of 10,000 nodes one takes 0.3 MB. The one unused longest goes. */
 const MAX_KINDS = 32;
 
 /** The nodes that may take requests of one kind, as far as their tasks allow. */
-export class Eligible {
-  readonly candidates: readonly Candidate[];
+class Eligible {
+  readonly asks: Asks;
   readonly #touched: Touched;
-  #ladder: Ladder | undefined;
-  #seen = 0;
+  readonly #ladder = new Ladder();
+  #seen: number;
 
-  constructor(candidates: readonly Candidate[], touched: Touched) {
-    this.candidates = candidates;
+  constructor(asks: Asks, touched: Touched) {
+    this.asks = asks;
     this.#touched = touched;
+    this.#seen = touched.now;
   }
 
-  /** The nodes by their number of tasks as of now. Made by a walk over them, then kept by what changes. */
+  /** The node came or changed. */
+  judge(candidate: Candidate): void {
+    if (isEligible(candidate, this)) this.#ladder.add(candidate);
+    else this.remove(candidate);
+  }
+
+  remove(candidate: Candidate): void {
+    this.#ladder.remove(candidate);
+  }
+
+  /** The nodes by their number of tasks as of now. */
   ladder(): Ladder {
-    let ladder = this.#ladder;
-    if (ladder === undefined || !this.#touched.tell(ladder, this.#seen)) ladder = new Ladder(this.candidates);
-    this.#ladder = ladder;
+    const ladder = this.#ladder;
+    if (!this.#touched.tell(ladder, this.#seen)) for (const candidate of ladder.all()) ladder.update(candidate);
     this.#seen = this.#touched.now;
     return ladder;
   }
 }
 
-/** Eligible nodes by kind of request. All nodes are walked once a kind and change of nodes. */
+/**
+ * Eligible nodes by kind of request. All nodes are walked once for a new kind; from then on a node that comes, changes or goes is judged
+ * alone. The kind of most, for which any node will do, is there from the beginning.
+ */
 export class EligibleNodes {
+  readonly #touched: Touched;
   readonly #kinds = new Map<string, Eligible>();
-  #last: { readonly kind: string; readonly eligible: Eligible } | undefined;
+  #anyNode: Eligible;
+  #last: Eligible | undefined;
 
-  /** A node came, changed or went. */
+  constructor(touched: Touched) {
+    this.#touched = touched;
+    this.#anyNode = new Eligible(ANY_NODE, touched);
+  }
+
+  /** There are no nodes any more. */
   clear(): void {
     this.#kinds.clear();
+    this.#anyNode = new Eligible(ANY_NODE, this.#touched);
     this.#last = undefined;
   }
 
-  /** `candidates` by whatever key. */
-  of(request: Request, candidates: ReadonlyMap<unknown, Candidate>, touched: Touched): Eligible {
-    const kind = request.asks.nodeKey;
-    if (this.#last?.kind === kind) return this.#last.eligible;
-    const eligible = this.#kinds.get(kind) ?? new Eligible(fitting(candidates.values(), request), touched);
+  /** The node came or changed. */
+  judge(candidate: Candidate): void {
+    this.#anyNode.judge(candidate);
+    if (this.#kinds.size > 0) for (const eligible of this.#kinds.values()) eligible.judge(candidate);
+  }
+
+  /** To be called before it is gone. */
+  remove(candidate: Candidate): void {
+    this.#anyNode.remove(candidate);
+    for (const eligible of this.#kinds.values()) eligible.remove(candidate);
+  }
+
+  /** `candidates` are all, by whatever key. The ladder is good until anything changes. */
+  of(asks: Asks, candidates: ReadonlyMap<unknown, Candidate>): Ladder {
+    const kind = asks.nodeKey;
+    if (kind === ANY_NODE.nodeKey) return this.#anyNode.ladder();
+    if (this.#last?.asks.nodeKey === kind) return this.#last.ladder();
+    const eligible = this.#kinds.get(kind) ?? this.#walk(asks, candidates.values());
     // Behind all others: the one used last goes last.
     this.#kinds.delete(kind);
     this.#kinds.set(kind, eligible);
     if (this.#kinds.size > MAX_KINDS) this.#dropOldest();
-    this.#last = { kind, eligible };
+    this.#last = eligible;
+    return eligible.ladder();
+  }
+
+  #walk(asks: Asks, candidates: Iterable<Candidate>): Eligible {
+    const eligible = new Eligible(asks, this.#touched);
+    for (const candidate of candidates) eligible.judge(candidate);
     return eligible;
   }
 
@@ -57,10 +97,4 @@ export class EligibleNodes {
     const [oldest] = this.#kinds.keys();
     if (oldest !== undefined) this.#kinds.delete(oldest);
   }
-}
-
-function fitting(candidates: Iterable<Candidate>, request: Request): Candidate[] {
-  const fit: Candidate[] = [];
-  for (const candidate of candidates) if (isEligible(candidate, request)) fit.push(candidate);
-  return fit;
 }

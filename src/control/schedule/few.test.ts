@@ -12,7 +12,7 @@ test('a few tasks go to nodes that are as good as those that putting all in orde
   fc.assert(
     fc.property(fc.array(node, { minLength: 1, maxLength: 100 }), fc.integer({ min: 1, max: 5 }), (nodes, tasks) => {
       const { books, request, place } = booksOf(nodes);
-      const { candidates } = books.eligible(request);
+      const candidates = books.eligible(request).all();
       const queue = () => new NodeQueue(candidates, request, requestKey(request), NOW);
       const few = new FewChooser(books, request, NOW);
       for (let task = 0; task < tasks; task++) {

@@ -37,9 +37,9 @@ export class FewChooser implements Chooser {
   best(): Candidate | undefined {
     if (this.#all === undefined) {
       const eligible = this.#books.eligible(this.#request);
-      const best = eligible.ladder().first((candidate) => this.#isFirstChoice(candidate), LOOKED_AT);
+      const best = eligible.first(this, LOOKED_AT);
       if (best !== undefined) return best;
-      this.#all = chooserOf(eligible.candidates, this.#request, requestKey(this.#request), this.#now);
+      this.#all = chooserOf(eligible.all(), this.#request, requestKey(this.#request), this.#now);
     }
     return this.#all.best();
   }
@@ -48,7 +48,8 @@ export class FewChooser implements Chooser {
     this.#all?.placed();
   }
 
-  #isFirstChoice(candidate: Candidate): boolean {
+  /** Whether no node with more tasks can be better. */
+  willDo(candidate: Candidate): boolean {
     const { service } = this.#request;
     return (
       (service.active === 0 || service.activeOn(candidate) === 0) &&

@@ -16,11 +16,16 @@ export type FilterName =
   | 'maxReplicas';
 
 /** One reason why a node may not take a task. */
-export interface Filter {
+export type Filter = FilterOf<false, Asking> | FilterOf<true, Request>;
+
+/** All that a node as such is judged by. */
+type Asking = Pick<Request, 'asks'>;
+
+interface FilterOf<ByTasks, Asked> {
   readonly name: FilterName;
   /** Depends on the tasks of the node, not only on the node: freed resources may change the answer. */
-  readonly byTasks: boolean;
-  readonly passes: (candidate: Candidate, request: Request) => boolean;
+  readonly byTasks: ByTasks;
+  readonly passes: (candidate: Candidate, request: Asked) => boolean;
   readonly explain: (nodes: number) => string;
 }
 
@@ -66,10 +71,10 @@ export const filters: readonly Filter[] = [
   },
 ];
 
-const ofNode = filters.filter(({ byTasks }) => !byTasks);
+const ofNode = filters.filter((filter) => !filter.byTasks);
 
 /** Whether the node as such may take tasks like this one; what its tasks hold is left to `hasRoom`. */
-export function isEligible(candidate: Candidate, request: Request): boolean {
+export function isEligible(candidate: Candidate, request: Asking): boolean {
   for (const filter of ofNode) if (!filter.passes(candidate, request)) return false;
   return true;
 }
@@ -96,7 +101,7 @@ function hasPorts(candidate: Candidate, { asks }: Request): boolean {
 }
 
 /** Drivers listed by the node's engine; one that says nothing of its engine, or of log or network drivers, is trusted to have them. */
-function hasPlugins({ node }: Candidate, { asks }: Request): boolean {
+function hasPlugins({ node }: Candidate, { asks }: Asking): boolean {
   const { volumeDrivers, networkDrivers, logDriver } = asks;
   if (volumeDrivers.length + networkDrivers.length === 0 && logDriver === undefined) return true;
   const plugins = node.Description?.Engine?.Plugins;
@@ -110,7 +115,7 @@ function hasPlugins({ node }: Candidate, { asks }: Request): boolean {
   return !plugins.some(({ Type }) => Type === 'Log') || has('Log', logDriver);
 }
 
-function hasPlatform({ node }: Candidate, { asks: { platforms } }: Request): boolean {
+function hasPlatform({ node }: Candidate, { asks: { platforms } }: Asking): boolean {
   if (platforms.length === 0) return true;
   const { Architecture = '', OS = '' } = node.Description?.Platform ?? {};
   const mine = canonicalArchitecture(Architecture);

@@ -13,12 +13,19 @@ function nodes(...tasks: readonly number[]): Candidate[] {
   });
 }
 
+function ladderOf(candidates: readonly Candidate[]): Ladder {
+  const ladder = new Ladder();
+  for (const candidate of candidates) ladder.add(candidate);
+  return ladder;
+}
+
 const name = (candidate: Candidate | undefined) => candidate?.node.ID;
 
 test('the node with the fewest tasks that will do comes first, also after tasks came and went', () => {
   const [a, b, c] = nodes(2, 0, 1) as [Candidate, Candidate, Candidate];
-  const ladder = new Ladder([a, b, c]);
-  const first = (...without: readonly Candidate[]) => name(ladder.first((one) => !without.includes(one), 10));
+  const ladder = ladderOf([a, b, c]);
+  const first = (...without: readonly Candidate[]) =>
+    name(ladder.first({ willDo: (one) => !without.includes(one) }, 10));
   expect(first()).toBe('node2');
   expect(first(b)).toBe('node3');
   b.activeTasks = 5;
@@ -31,9 +38,9 @@ test('the node with the fewest tasks that will do comes first, also after tasks 
 });
 
 test('no more nodes are looked at than allowed', () => {
-  const ladder = new Ladder(nodes(0, 0, 0, 0));
+  const ladder = ladderOf(nodes(0, 0, 0, 0));
   let looked = 0;
-  expect(ladder.first(() => ++looked > 3, 3)).toBeUndefined();
+  expect(ladder.first({ willDo: () => ++looked > 3 }, 3)).toBeUndefined();
   expect(looked).toBe(3);
 });
 

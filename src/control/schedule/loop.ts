@@ -15,7 +15,8 @@ import { Turns } from './turns.ts';
 
 /**
  * Puts pending tasks on nodes. Tasks of one spec are one group; a group that found no room waits until a node changes, or, when
- * room was what it lacked, until some task gives up what it holds. A new group costs one walk over the nodes, a task log(nodes).
+ * room was what it lacked, until some task gives up what it holds. A task costs log(nodes); a large group, or a new kind of request,
+ * one walk over the nodes.
  */
 export function scheduleLoop(): Loop {
   return new Scheduler();

@@ -97,9 +97,9 @@ function chooserFor(books: Books, group: Group, context: LoopContext): Chooser {
     const changed = touched.filter((candidate) => isEligible(candidate, request));
     return chooserOf(changed, request, requestKey(request), context.now);
   }
-  const { candidates } = books.eligible(request);
-  if (isFew(request, group.size, candidates.length)) return new FewChooser(books, request, context.now);
-  return chooserOf(candidates, request, requestKey(request), context.now);
+  const eligible = books.eligible(request);
+  if (isFew(request, group.size, eligible.size)) return new FewChooser(books, request, context.now);
+  return chooserOf(eligible.all(), request, requestKey(request), context.now);
 }
 
 /** All nodes are walked for the reason, unless the group was blocked before and placed nothing since. */

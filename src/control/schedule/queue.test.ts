@@ -15,7 +15,7 @@ test('each task goes to a node as good as the best of all, however many went bef
       (nodes, tasks, maxReplicas) => {
         const { books, request: free, place } = booksOf(nodes);
         const request = { ...free, asks: { ...free.asks, maxReplicas } };
-        const { candidates } = books.eligible(request);
+        const candidates = books.eligible(request).all();
         const queue = new NodeQueue(candidates, request, requestKey(request), NOW);
         for (let task = 0; task < tasks; task++) {
           const chosen = queue.best();
