@@ -117,9 +117,8 @@ export class Manager {
     const caughtUp = () => log.readBarrier();
     this.certificates = new Certificates({ ...certifying, caughtUp });
     this.#dispatcher = new Dispatcher({ ...shared, fence, caughtUp, admission, managers });
-    const reachable = () => members.seen().reachable;
     const silentMs = (manager: NodeId) => members.silentMs(manager);
-    this.#unheld = new UnheldNodes({ ...shared, managers: reachable, silentMs });
+    this.#unheld = new UnheldNodes({ ...shared, managers: () => members.heard(), silentMs });
     this.#keeper = new MemberKeeper({ ...shared, members });
     machine.onRestored(() => {
       this.#remoteManagers.noteRestored();

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { type Clock, ManualClock, SeededRandom } from '../base/index.ts';
+import { demotion } from '../control/index.ts';
 import type { Node, NodeId, NodeRole } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 import { nodeObject, put, serviceObject } from '../store/testing.ts';
@@ -121,6 +122,28 @@ test('a manager that is gone shows so at once, and can be taken out', async () =
   await pass(give(first, 'third', 'worker', () => node(first, 'third')?.Internal.Role === 'worker'));
   expect(shown()).toBeUndefined();
   expect((await pass(create(first, 'web'))).applied).toBe(true);
+  await stop();
+});
+
+test('a manager whose disk is full shows as unreachable until it has room, and nobody is demoted on its account', async () => {
+  const { network, first, managers, stop } = await clusterOf(['second']);
+  const wal = new MemoryWal();
+  managers.set('third', await pass(start(network, 'third', { wal })));
+  await pass(promote(first, 'third'));
+  const shownAfter = async (ms: number) => {
+    for (let passed = 0; passed < ms; passed += TICK_MS) {
+      await settle(12);
+      clock.advance(TICK_MS);
+    }
+    return node(first, 'third')?.ManagerStatus?.Reachability;
+  };
+  wal.mood = 'full';
+  await pass(create(first, 'web'));
+  expect(await shownAfter(3_000)).toBe('reachable');
+  expect(await shownAfter(4_000)).toBe('unreachable');
+  expect(() => demotion(first.view(), 'second' as NodeId)).toThrow(/loss of quorum/);
+  wal.mood = 'good';
+  expect(await shownAfter(8_000)).toBe('reachable');
   await stop();
 });
 

@@ -10,6 +10,8 @@ export interface MemberStatus {
   readonly isActive: boolean;
   /** For how long it was not. */
   readonly quietTicks: number;
+  /** For how long it has lacked committed entries and stored none. */
+  readonly stalledTicks: number;
   /** Its log is the leader's up to here. */
   readonly match: number;
   readonly state: 'probe' | 'replicate' | 'snapshot';
@@ -38,8 +40,8 @@ export function statusOf(member: Member): Status {
   const others = membersOf(log.configuration).flatMap((other): readonly MemberStatus[] => {
     const progress = leading?.progress.get(other);
     if (leading === undefined || progress === undefined) return [];
-    const { match, quietTicks, state } = progress;
-    return [{ id: other, isActive: isActive(member, leading, other), quietTicks, match, state }];
+    const { match, quietTicks, stalledTicks, state } = progress;
+    return [{ id: other, isActive: isActive(member, leading, other), quietTicks, stalledTicks, match, state }];
   });
   return {
     role,

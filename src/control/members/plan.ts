@@ -10,7 +10,7 @@ export interface LogMembers {
   readonly voters: readonly string[];
   /** They get the log, and have no say yet. */
   readonly learners: readonly string[];
-  /** Heard of lately, the leader itself included. */
+  /** Heard of lately, and storing what they are sent; the leader itself included. */
   readonly reachable: ReadonlySet<string>;
 }
 

@@ -1,7 +1,15 @@
 import type { LogMembers, MemberChange } from '../../control/index.ts';
-import type { MemberId, Status } from '../../raft/index.ts';
+import type { MemberId, MemberStatus, Status } from '../../raft/index.ts';
 import type { MemberLog } from '../consensus.ts';
 import { TICK_MS } from './cluster-log.ts';
+
+/** A disk that takes nothing for so long, ms, is full or hangs, and is not only slow. */
+export const DISK_STALL_MS = 5_000;
+
+/** Whether a member can't vote, nor count for a commit, however well it is heard. */
+export function isStalled({ stalledTicks }: MemberStatus): boolean {
+  return stalledTicks * TICK_MS >= DISK_STALL_MS;
+}
 
 /** Who shares the log. They follow the roles of the nodes (`MemberKeeper`): nobody else changes them. */
 export class Members {
@@ -26,10 +34,18 @@ export class Members {
 
   /** This member included. That others are reachable only their leader knows: it hears them, and they hold what is committed or soon will. */
   seen(): LogMembers {
-    const { configuration, others } = this.#log.status();
-    const heard = others.filter(({ isActive, state }) => isActive && state !== 'snapshot').map(({ id }) => id);
-    const { voters, learners } = configuration;
-    return { leader: this.#id, voters, learners, reachable: new Set([this.#id, ...heard]) };
+    const { voters, learners } = this.#log.status().configuration;
+    return { leader: this.#id, voters, learners, reachable: this.#heard((other) => !isStalled(other)) };
+  }
+
+  /** The reachable ones, and those whose disks take nothing: they still tell of the nodes that they hold. */
+  heard(): ReadonlySet<MemberId> {
+    return this.#heard(() => true);
+  }
+
+  #heard(counts: (other: MemberStatus) => boolean): ReadonlySet<MemberId> {
+    const heard = this.#log.status().others.filter(({ isActive, state }) => isActive && state !== 'snapshot');
+    return new Set([this.#id, ...heard.filter(counts).map(({ id }) => id)]);
   }
 
   /** For how long a manager was not heard, ms, as far as this leader knows. */

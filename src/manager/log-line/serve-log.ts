@@ -3,6 +3,7 @@ import { isMember, type MemberId, type Status } from '../../raft/index.ts';
 import { entryAt } from '../../store/index.ts';
 import type { Recovered } from '../../wal/index.ts';
 import type { ClusterLog, ClusterLogOptions } from '../cluster-log/cluster-log.ts';
+import { DISK_STALL_MS, isStalled } from '../cluster-log/members.ts';
 import { openClusterLog } from '../cluster-log/open-cluster-log.ts';
 import type { Ask, LogLine, Pulse, ToLog, ToStore } from './messages.ts';
 import { SentMachine } from './sent-machine.ts';
@@ -13,9 +14,6 @@ const SECOND_BEATS = 5;
 
 /** So many looks without a word of the store, 5 s, and it counts as stuck. Only looks count: after a pause of the machine both have slept. */
 const SILENT_BEATS = 25;
-
-/** A leader whose disk takes nothing for so long, ms, hands over: it commits with the disks of the others only until its backlog is full. */
-const DISK_STALL_MS = 5_000;
 
 type StoresOwn =
   | 'machine'
@@ -188,6 +186,7 @@ export class LogServer {
       if (hasOthers || this.#beats % SECOND_BEATS === 0) this.#options.line.post({ kind: 'status', status });
       if (!hasOthers) return;
       if (this.#silentBeats % SILENT_BEATS === 0) this.#letGo(log, 'the store does not answer');
+      // It commits with the disks of the others only until its backlog is full.
       else if (this.#beats % SILENT_BEATS === 0 && log.diskStalledMs >= DISK_STALL_MS && othersCanElect(status))
         this.#letGo(log, 'the disk takes nothing');
     });
@@ -207,5 +206,6 @@ export class LogServer {
 
 /** Without the vote of this leader, which would have to be on its disk first. Where they can't, it at least serves reads. */
 function othersCanElect({ configuration: { voters }, others }: Status): boolean {
-  return others.filter(({ id, isActive }) => isActive && voters.includes(id)).length > voters.length / 2;
+  const able = others.filter((other) => other.isActive && !isStalled(other) && voters.includes(other.id));
+  return able.length > voters.length / 2;
 }
