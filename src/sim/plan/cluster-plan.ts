@@ -1,5 +1,5 @@
 import { defaultPlan } from './default-plan.ts';
-import type { Plan } from './plan.ts';
+import type { FaultFamily, Plan } from './plan.ts';
 
 /** The default plan for several managers: with its trouble, and what only they can have with each other. */
 export function clusterPlan(managers: number): Plan {
@@ -9,7 +9,8 @@ export function clusterPlan(managers: number): Plan {
     cluster: { ...defaultPlan.cluster, managers, workers: [1, 3] },
     workload: { ...defaultPlan.workload, membersEveryMs: 40_000 },
     faults: [
-      ...defaultPlan.faults,
+      // The others go on meanwhile, so that snapshots become due and the lead is handed over.
+      ...defaultPlan.faults.map((one): FaultFamily => (one.kind === 'diskFull' ? { ...one, forMs: [500, 40_000] } : one)),
       { kind: 'crash', everyMs: 90_000, on: 'leader', forMs: [100, 20_000] },
       { kind: 'pause', everyMs: 90_000, on: 'leader', forMs: [1_000, 20_000] },
       { kind: 'busy', everyMs: 60_000, on: 'leader', forMs: [500, 12_000] },
