@@ -66,3 +66,7 @@ test.each([
 ])('%j is refused', (expression, text) => {
   expect(() => parseConstraints([expression])).toThrow(`rpc error: code = Unknown desc = ${text}`);
 });
+
+test.each(['constructor==x', '__proto__!=x'])('%s has a key that nobody knows, like any other', (expression) => {
+  expect(matchesConstraints(parseConstraints([expression]), node)).toBe(false);
+});

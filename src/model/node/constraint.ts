@@ -48,7 +48,7 @@ const engineLabel = 'engine.labels.';
 
 function matches({ key, isEqual, value }: Constraint, node: Node): boolean {
   const lowered = key.toLowerCase();
-  const fact = facts[lowered];
+  const fact = Object.hasOwn(facts, lowered) ? facts[lowered] : undefined;
   if (fact !== undefined) return sameText(fact(node), value) === isEqual;
   if (lowered === 'node.ip') return matchesAddress(node.Status.Addr ?? '', value, isEqual);
   if (lowered.startsWith(nodeLabel) && key.length > nodeLabel.length) {
