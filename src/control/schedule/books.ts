@@ -61,8 +61,9 @@ export class Books {
     this.#epoch++;
   }
 
-  /** A node that was there when the leadership began, before any task is read. */
+  /** A node that was there when the leadership began, before any task is read. One that went and came meanwhile is read with what changed. */
   addNode(node: Node): void {
+    if (this.#candidates.has(node.ID)) return;
     const candidate = this.#newCandidate(node);
     this.#candidates.set(node.ID, candidate);
     this.#eligible.judge(candidate);

@@ -86,3 +86,15 @@ test('a node that changes costs no look at the others', () => {
   expect(requests.map((request) => books.eligible(request).size)).toEqual([2, 1]);
   expect(looks).toBe(0);
 });
+
+test('a kind of request whose filter throws keeps no other from the news of a node', () => {
+  const { books, requests, write } = emptyBooks();
+  const [, inZoneA] = requests;
+  assert(inZoneA !== undefined, 'a template a service');
+  const constraints = [{ key: undefined as unknown as string, isEqual: true, value: '' }];
+  const broken = { ...inZoneA, asks: { ...inZoneA.asks, nodeKey: 'broken', constraints } };
+  for (const request of [broken, inZoneA]) books.eligible(request);
+  write('node', nodeObject({ id: 'node', labels: { zone: 'a' } }));
+  expect(books.eligible(inZoneA).size).toBe(1);
+  expect(() => books.eligible(broken)).toThrow(TypeError);
+});

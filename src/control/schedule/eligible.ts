@@ -64,7 +64,16 @@ export class EligibleNodes {
   /** The node came or changed. */
   judge(candidate: Candidate): void {
     this.#anyNode.judge(candidate);
-    if (this.#kinds.size > 0) for (const eligible of this.#kinds.values()) eligible.judge(candidate);
+    if (this.#kinds.size === 0) return;
+    for (const [kind, eligible] of this.#kinds) {
+      try {
+        eligible.judge(candidate);
+      } catch {
+        // A bug that one kind shows leaves no other stale. The walk for its next task throws again, and that is reported.
+        this.#kinds.delete(kind);
+        this.#last = undefined;
+      }
+    }
   }
 
   /** To be called before it is gone. */
