@@ -65,8 +65,10 @@ function readCode(file: string, id: string): Buffer | undefined {
 }
 
 async function writeCode(file: string, id: string, code: Buffer): Promise<void> {
+  const { writeFile, constants } = process.getBuiltinModule('node:fs/promises');
+  const flag = constants.O_WRONLY | constants.O_CREAT | constants.O_TRUNC | constants.O_NOFOLLOW;
   try {
-    await process.getBuiltinModule('node:fs/promises').writeFile(file, [digestOf(id, code), code]);
+    await writeFile(file, [digestOf(id, code), code], { flag, mode: 0o600 });
   } catch {
     // What is written in part, as on a full disk, does not fit its digest, and the next process tries again.
   }

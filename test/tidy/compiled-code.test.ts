@@ -1,4 +1,4 @@
-import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
@@ -46,4 +46,15 @@ test.each([
 
 test('a directory that takes nothing keeps no program from running', async () => {
   expect(await run(adding('five', 5), join(directory, 'missing'))).toBe(15);
+});
+
+test('the file is its owner’s alone, and a link in its place is not written through', async () => {
+  await run(adding('six', 6));
+  expect(statSync(fileOf()).mode & 0o777).toBe(0o600);
+  const other = join(directory, 'other');
+  writeFileSync(other, 'not ours');
+  rmSync(fileOf());
+  symlinkSync(other, fileOf());
+  await run(adding('six', 6));
+  expect(readFileSync(other, 'utf8')).toBe('not ours');
 });
