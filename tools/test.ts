@@ -34,9 +34,17 @@ function vitest(name: string, config: string): Step {
 const SEEDS = '200';
 /** The same with managers that also lose each other; such a seed takes twice as long, or longer. */
 const CLUSTER_SEEDS = '60';
-/** To yield to the other tests they need a session of their own that is nice: Linux shares its processors between sessions first. */
+/**
+ * To yield to the other tests they need a session of their own that is nice: Linux shares its processors between sessions first. And a
+ * processor on which they run counts as free for whoever wakes up.
+ */
 const simulator = (nice: number) => [
-  ...['sh', '-c', `{ echo ${nice} > /proc/self/autogroup; } 2> /dev/null; exec nice -n ${nice} "$@"`, 'sh'],
+  ...[
+    'sh',
+    '-c',
+    `{ echo ${nice} > /proc/self/autogroup; chrt --idle --pid 0 $$; } 2> /dev/null; exec nice -n ${nice} "$@"`,
+    'sh',
+  ],
   ...[
     process.execPath,
     '--single-threaded-gc',

@@ -10,7 +10,9 @@ export function clusterPlan(managers: number): Plan {
     workload: { ...defaultPlan.workload, membersEveryMs: 40_000 },
     faults: [
       // The others go on meanwhile, so that snapshots become due and the lead is handed over.
-      ...defaultPlan.faults.map((one): FaultFamily => (one.kind === 'diskFull' ? { ...one, forMs: [500, 40_000] } : one)),
+      ...defaultPlan.faults.map(
+        (one): FaultFamily => (one.kind === 'diskFull' ? { ...one, forMs: [500, 40_000] } : one),
+      ),
       { kind: 'crash', everyMs: 90_000, on: 'leader', forMs: [100, 20_000] },
       { kind: 'pause', everyMs: 90_000, on: 'leader', forMs: [1_000, 20_000] },
       { kind: 'busy', everyMs: 60_000, on: 'leader', forMs: [500, 12_000] },
