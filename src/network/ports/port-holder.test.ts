@@ -4,6 +4,7 @@ import { connect, createServer } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
 import { ManualClock } from '../../base/index.ts';
 import { freePort, PortHolder } from './port-holder.ts';
+import { unusedPort } from './testing.ts';
 
 const ports = new PortHolder(new ManualClock());
 afterEach(() => ports.close());
@@ -25,7 +26,7 @@ test.each([
   'tcp',
   'udp',
 ] as const)('a program gets no %s port that is held, and one that is no longer', async (protocol) => {
-  const port = await freePort(protocol);
+  const port = unusedPort();
   expect(await ports.keep([`${protocol}/${port}`])).toEqual([]);
   expect(await ports.keep([`${protocol}/${port}`])).toEqual([]);
   expect(await asking(protocol, port)).toContain('EADDRINUSE');
@@ -34,18 +35,25 @@ test.each([
 });
 
 test('a port that a program has is not held, on whatever address it listens', async () => {
-  const port = await freePort('tcp');
+  const port = unusedPort();
   const program = createServer().listen(port, '127.0.0.1');
   await once(program, 'listening');
   expect(await ports.keep([`tcp/${port}`, `sctp/${port}`])).toEqual([`tcp/${port}`]);
   await new Promise((resolve) => program.close(resolve));
-  expect(await ports.keep([`tcp/${port}`])).toEqual([]);
+  // The kernel lets go of it when a program that another thread is starting has, too.
+  await expect.poll(() => ports.keep([`tcp/${port}`])).toEqual([]);
 });
 
 test('a client over IPv4 is refused: the kernel leads it to a task, or nobody does', async () => {
-  const port = await freePort('tcp');
+  const port = unusedPort();
   await ports.keep([`tcp/${port}`]);
   const client = connect(port, '127.0.0.1');
   client.on('error', () => undefined);
   await once(client, 'close');
+});
+
+test.each(['tcp', 'udp'] as const)('a free %s port is one that a program can get', async (protocol) => {
+  const port = await freePort(protocol);
+  expect(port).toBeGreaterThan(1_023);
+  await expect.poll(() => asking(protocol, port)).toBe('gets it');
 });

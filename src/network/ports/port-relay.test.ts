@@ -4,7 +4,8 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterEach, expect, onTestFinished, test } from 'vitest';
 import { ManualClock } from '../../base/index.ts';
-import { freePort, PortHolder } from './port-holder.ts';
+import { PortHolder } from './port-holder.ts';
+import { unusedPort } from './testing.ts';
 import type { Place } from './ways.ts';
 
 const clock = new ManualClock();
@@ -13,7 +14,7 @@ afterEach(() => ports.close());
 
 /** Publishes a port that leads to these places. */
 async function publish(protocol: 'tcp' | 'udp', own: readonly Place[]): Promise<number> {
-  const port = await freePort(protocol);
+  const port = unusedPort();
   ports.lead({ ports: { [`${protocol}/${port}`]: { own, others: [] } }, nodes: [] });
   expect(await ports.keep([`${protocol}/${port}`])).toEqual([]);
   return port;
@@ -31,7 +32,7 @@ test('a client that has said all hears the whole answer, however slowly it reads
   const place = await serve((socket) => {
     void text(socket).then((asked) => socket.end(asked.padEnd(size, '.')));
   });
-  const port = await publish('tcp', [{ host: '127.0.0.1', port: await freePort('tcp') }, place]);
+  const port = await publish('tcp', [{ host: '127.0.0.1', port: unusedPort() }, place]);
   for (let turn = 0; turn < 2; turn++) {
     const client = connect({ port, host: '127.0.0.1', allowHalfOpen: true });
     client.end('hello');
