@@ -12,7 +12,7 @@ export interface Program {
 /** After a start so long, ms, all was compiled that a start needs, and V8 has not thrown any of it away yet. */
 const KEPT_AFTER_MS = 10_000;
 
-/** Code is kept anew where there is so much more of it: a daemon that has joined a swarm runs twice as much. */
+/** Code is kept anew where there is so much more of it: a daemon that has joined a swarm since runs more of its program. */
 const GROWTH = 1.1;
 
 /** Of the digest that stands before the code. V8 checks nothing, and crashes on what is damaged. */
@@ -22,7 +22,7 @@ type Main = (...given: readonly unknown[]) => unknown;
 
 /**
  * Gives the function of a program, with the code that V8 compiled for it in an earlier process where `NODE_COMPILE_CACHE` names a
- * directory. Node.js keeps only what it compiles before anything runs, and nothing of a thread's text: a start of a manager takes a tenth
+ * directory. Node.js keeps only what it compiles before anything runs, and nothing of a thread's text: a start of a manager takes a fifth
  * less of a processor than with that.
  */
 export function load(program: Program): Main {
