@@ -38,23 +38,15 @@ const CLUSTER_SEEDS = '60';
  * To yield to the other tests they need a session of their own that is nice: Linux shares its processors between sessions first. And a
  * processor on which they run counts as free for whoever wakes up.
  */
-const simulator = (nice: number) => [
-  ...[
-    'sh',
-    '-c',
-    `{ echo ${nice} > /proc/self/autogroup; chrt --idle --pid 0 $$; } 2> /dev/null; exec nice -n ${nice} "$@"`,
-    'sh',
-  ],
-  ...[
-    process.execPath,
-    '--single-threaded-gc',
-    '--enable-source-maps',
-    'tools/sim.ts',
-    '--no-shrink',
-    '--threads',
-    '1',
-  ],
-];
+function yielding(nice: number): readonly string[] {
+  const stepBack = `{ echo ${nice} > /proc/self/autogroup; chrt --idle --pid 0 $$; } 2> /dev/null`;
+  return ['sh', '-c', `${stepBack}; exec nice -n ${nice} "$@"`, 'sh'];
+}
+
+function simulator(nice: number): readonly string[] {
+  const program = [process.execPath, '--single-threaded-gc', '--enable-source-maps', 'tools/sim.ts'];
+  return [...yielding(nice), ...program, '--no-shrink', '--threads', '1'];
+}
 
 /**
  * Wait for nothing, and no clock is theirs: they take the processor time that the other steps leave, and are shown after them. All at once
