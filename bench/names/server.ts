@@ -4,6 +4,7 @@ import { systemClock } from '../../src/daemon/system.ts';
 import type { NetworkFact, NetworkId, NodeId, ServiceId, TaskId } from '../../src/model/index.ts';
 import { NameServer } from '../../src/network/names/name-server.ts';
 import { Resolver } from '../../src/network/names/resolver.ts';
+import { unusedPort } from '../../src/network/ports/testing.ts';
 
 const SERVICES = 1_000;
 const TASKS = 10;
@@ -53,7 +54,7 @@ async function startNames(): Promise<number> {
   const fail = (said: unknown): never => {
     throw new Error(JSON.stringify(said));
   };
-  const server = new NameServer({ resolver, log: { warn: fail }, place: { address: '127.0.0.1', port: 0 } });
+  const server = new NameServer({ resolver, log: { warn: fail }, place: { address: '127.0.0.1', port: unusedPort() } });
   await server.hold();
   return server.port;
 }

@@ -5,6 +5,7 @@ import { decode, encode, type Packet } from 'dns-packet';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ManualClock } from '../../base/index.ts';
 import type { NetworkFact, NetworkId, NodeId, ServiceId, TaskId } from '../../model/index.ts';
+import { unusedPort } from '../ports/testing.ts';
 import { NameServer } from './name-server.ts';
 import { Resolver } from './resolver.ts';
 
@@ -55,7 +56,8 @@ let warnings: unknown[];
 beforeEach(async () => {
   warnings = [];
   const log = { warn: (...said: readonly unknown[]) => void warnings.push(said) };
-  const place = { address: '127.0.0.1', port: 0 };
+  // One that the kernel chooses for datagrams may be that of a connection.
+  const place = { address: '127.0.0.1', port: unusedPort() };
   const resolver = new Resolver({ clock: new ManualClock(), servers: async () => [] });
   resolver.know({ nodeId: NodeID, isWhole: true, changed: facts, gone: [] });
   server = new NameServer({ resolver, log, place });
