@@ -202,9 +202,13 @@ describe.runIf(hasDockerd)('networks of the swarm on a Docker Engine, beside a n
     const ask = async (script: string) => docker('exec', await innerTask(), 'sh', '-c', script);
     await ask('ping -i 0.1 10.88.0.78 > /heard 2>&1 &');
     await restart(true);
-    expect(await ask('killall -INT ping; while killall -0 ping 2> /dev/null; do :; done; cat /heard')).toContain(
-      ' 0% packet loss',
-    );
+    // Not by the count of ping itself, to which the question that is under way when it ends is lost.
+    const answered = async () => [...(await ask('cat /heard')).matchAll(/seq=(\d+)/g)].map(([, at]) => Number(at));
+    const untilRestart = (await answered()).length;
+    await until('it is answered after the restart', async () => (await answered()).length > untilRestart + 1);
+    await ask('killall ping');
+    const all = await answered();
+    expect(all).toEqual([...all.keys()]);
     const states = () => docker('service', 'ps', 'steady', '--format', '{{.CurrentState}} {{.Error}}');
     expect(await states()).toMatch(/^Running.*$/);
     await restart(false);
