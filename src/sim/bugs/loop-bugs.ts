@@ -95,7 +95,7 @@ export const loopBugs: readonly Bug[] = [
   {
     name: 'forgotten-preconditions',
     about: 'decisions are written though what they were decided on has changed',
-    seed: 8,
+    seed: 5,
     seams: () => ({
       loops: deciding((transactions) => transactions.map((transaction) => ({ ...transaction, preconditions: [] }))),
     }),

@@ -19,7 +19,7 @@ export const messageBugs: readonly Bug[] = [
     name: 'lost-increment',
     about: 'now and then an increment is not sent, and the next ones hide it',
     turmoilMs: 30_000,
-    seed: 10,
+    seed: 11,
     // What was lost comes again with the next session.
     often: [],
     seams: (random) => {
@@ -86,7 +86,6 @@ export const messageBugs: readonly Bug[] = [
   {
     name: 'lost-part',
     about: 'many a part of what a node shall run is not sent',
-    seed: 6,
     often: ['cut'],
     seams: (random) => ({
       toAgent: (message) =>
