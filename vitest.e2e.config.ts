@@ -1,8 +1,9 @@
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
+import { LONG } from './test/e2e/harness/long.ts';
 
 /** What takes minutes begins first, so that the end is not one worker's alone. */
-const LONG = [
+const FIRST = [
   'kill.test.ts',
   'talks-updates.test.ts',
   'cli-walk.e2e.test.ts',
@@ -21,8 +22,8 @@ const LONG = [
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const rank = ({ moduleId }: TestSpecification) => {
-      const place = LONG.findIndex((name) => moduleId.endsWith(`/${name}`));
-      return place < 0 ? LONG.length : place;
+      const place = FIRST.findIndex((name) => moduleId.endsWith(`/${name}`));
+      return place < 0 ? FIRST.length : place;
     };
     return (await super.sort(files)).sort((a, b) => rank(a) - rank(b));
   }
@@ -36,6 +37,7 @@ class LongestFirst extends BaseSequencer {
 export default defineConfig({
   test: {
     include: ['test/e2e/**/*.test.ts', 'test/conformance/**/*.e2e.test.ts'],
+    tags: [LONG],
     pool: 'forks',
     isolate: false,
     experimental: { viteModuleRunner: false, nodeLoader: false },

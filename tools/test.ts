@@ -3,6 +3,8 @@ import { spawn } from 'node:child_process';
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, openSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { parseArgs } from 'node:util';
+import { LONG } from '../test/e2e/harness/long.ts';
 import { oursInKernel } from './ours-in-kernel.ts';
 import { REPORT_FILE, type TestReport } from './test-report.ts';
 
@@ -11,8 +13,10 @@ interface Step {
   readonly command: readonly string[];
   /** Where `test-report.ts` writes. */
   readonly report?: string;
-  readonly hasOwnSession?: boolean;
 }
+
+/** `npm run test:all`. */
+const playsAll = parseArgs({ options: { all: { type: 'boolean', default: false } } }).values.all;
 
 const reports = mkdtempSync(join(tmpdir(), 'ruche-test-'));
 // Some daemons are tried as another user, who is to reach his files.
@@ -24,71 +28,48 @@ mkdirSync(scratch);
 const compiled = join(reports, 'compiled');
 const isRoot = process.getuid?.() === 0;
 
-function vitest(name: string, config: string): Step {
+function vitest(name: string, config: string, more: readonly string[] = []): Step {
   const report = join(reports, `${name}.json`);
   const reporters = ['--reporter=default', '--reporter=./tools/test-report.ts'];
-  return { name, command: ['node_modules/.bin/vitest', 'run', '--config', config, ...reporters], report };
+  return { name, command: ['node_modules/.bin/vitest', 'run', '--config', config, ...reporters, ...more], report };
 }
 
 /** Whole clusters on virtual time: enough to reach every fault and rare branch. */
 const SEEDS = '200';
 /** The same with managers that also lose each other; such a seed takes twice as long, or longer. */
-const CLUSTER_SEEDS = '60';
-/**
- * To yield to the other tests they need a session of their own that is nice: Linux shares its processors between sessions first. And a
- * processor on which they run counts as free for whoever wakes up.
- */
-function yielding(nice: number): readonly string[] {
-  const stepBack = `{ echo ${nice} > /proc/self/autogroup; chrt --idle --pid 0 $$; } 2> /dev/null`;
-  return ['sh', '-c', `${stepBack}; exec nice -n ${nice} "$@"`, 'sh'];
-}
+const CLUSTER_SEEDS = playsAll ? '200' : '60';
 
-function simulator(nice: number): readonly string[] {
+/** With one thread, for each compiles everything for itself; and all processors are busy, so that V8 gets none for garbage. */
+function simulation(name: string, ...what: readonly string[]): Step {
   const program = [process.execPath, '--single-threaded-gc', '--enable-source-maps', 'tools/sim.ts'];
-  return [...yielding(nice), ...program, '--no-shrink', '--threads', '1'];
+  return { name, command: [...program, '--no-shrink', '--threads', '1', ...what] };
 }
 
-/**
- * Wait for nothing, and no clock is theirs: they take the processor time that the other steps leave, and are shown after them. All at once
- * and with a thread each, for each thread compiles everything for itself. They keep all processors busy: V8's own threads for garbage would
- * only add to it. The longest is the least nice, so that the end is not one processor's alone.
- */
+/** Those that have not begun, the longest first. */
 const simulations: Step[] = [
-  { name: 'sim', command: [...simulator(17), '--seeds', SEEDS, '--require-coverage'], hasOwnSession: true },
-  {
-    name: 'sim of managers',
-    command: [...simulator(19), '--seeds', CLUSTER_SEEDS, '--managers', '3', '--require-coverage'],
-    hasOwnSession: true,
-  },
-  { name: 'self-test', command: [...simulator(19), '--self-test'], hasOwnSession: true },
+  simulation('sim', '--seeds', SEEDS, '--require-coverage'),
+  simulation('sim of managers', '--seeds', CLUSTER_SEEDS, '--managers', '3', '--require-coverage'),
+  simulation('self-test', '--self-test'),
 ];
 
-const steps: Step[] = [
+const checks: Step[] = [
   { name: 'types', command: ['node_modules/.bin/tsc', '-p', '.'] },
   { name: 'lint', command: ['node_modules/.bin/biome', 'check', '--error-on-warnings', '.'] },
   vitest('unit', 'vitest.config.ts'),
   { name: 'bundle', command: [process.execPath, 'tools/build.ts'] },
 ];
-if (isRoot) steps.push(vitest('e2e', 'vitest.e2e.config.ts'));
-
-/** The first processes of sessions of their own, which an interrupt from the terminal does not reach. */
-const sessions = new Set<number>();
-for (const signal of ['SIGINT', 'SIGTERM'] as const)
-  process.once(signal, () => {
-    for (const pid of sessions) process.kill(-pid, signal);
-    process.exit(130);
-  });
 
 const counts = { passed: 0, failed: 0 };
 /** What failed and why: told once more at the end, where whoever has only the end of a long output finds it. */
 const failures: string[] = [];
 const inKernelBefore = isRoot ? oursInKernel() : new Set();
-const simulated = playBeside(simulations);
-for (const step of steps) {
-  process.stdout.write(`\n=== ${step.name}\n`);
-  process.stdout.write(await play(step, 'inherit'));
-}
-for (const told of await simulated) process.stdout.write(told);
+const simulated = [simulate()];
+for (const step of checks) await playAloud(step);
+simulated.push(simulate());
+// Among the short-lived processes of the tests on the kernel a simulation takes half as long again: only the end of the last one meets them.
+await Promise.race(simulated);
+if (isRoot) await playAloud(vitest('e2e', 'vitest.e2e.config.ts', playsAll ? [] : [`--tags-filter=!${LONG.name}`]));
+for (const told of await Promise.all(simulated)) process.stdout.write(told);
 const left = readdirSync(scratch).filter((name) => name.startsWith('ruche'));
 if (left.length > 0) {
   failures.push(`left behind in ${scratch}: ${left.join(', ')}`);
@@ -100,6 +81,7 @@ if (leftInKernel.length > 0) {
   counts.failed++;
 }
 if (!isRoot) process.stdout.write('\nTests on the kernel and the engines were left out: they need root.\n');
+else if (!playsAll) process.stdout.write(`\n${LONG.description}\n`);
 // What was left behind is kept to be looked at; it may also be in use.
 if (left.length === 0) rmSync(reports, { recursive: true });
 for (const failure of failures) process.stdout.write(`\nFAILED ${failure}\n`);
@@ -115,23 +97,27 @@ async function play(step: Step, output: number | 'inherit'): Promise<string> {
   return `=== ${step.name}: ${status === 0 ? 'ok' : `failed (status ${status})`} in ${seconds} s\n`;
 }
 
-/** Runs steps while others run; gives what each said. */
-function playBeside(ones: readonly Step[]): Promise<readonly string[]> {
-  return Promise.all(
-    ones.map(async (step) => {
-      const file = join(reports, `${step.name}.txt`);
-      const end = await play(step, openSync(file, 'w'));
-      return `\n=== ${step.name}\n${readFileSync(file, 'utf8')}${end}`;
-    }),
-  );
+async function playAloud(step: Step): Promise<void> {
+  process.stdout.write(`\n=== ${step.name}\n`);
+  process.stdout.write(await play(step, 'inherit'));
 }
 
-function run({ command, report, hasOwnSession = false }: Step, output: number | 'inherit'): Promise<number> {
+/** Plays one simulation after the other until none is left to begin; gives what they said. */
+async function simulate(): Promise<string> {
+  let told = '';
+  for (let step = simulations.shift(); step !== undefined; step = simulations.shift()) {
+    const file = join(reports, `${step.name}.txt`);
+    const end = await play(step, openSync(file, 'w'));
+    told += `\n=== ${step.name}\n${readFileSync(file, 'utf8')}${end}`;
+  }
+  return told;
+}
+
+function run({ command, report }: Step, output: number | 'inherit'): Promise<number> {
   const [program = '', ...args] = command;
   return new Promise((resolve, reject) => {
     const child = spawn(program, args, {
       stdio: ['ignore', output, output],
-      detached: hasOwnSession,
       env: {
         ...process.env,
         TMPDIR: scratch,
@@ -143,12 +129,8 @@ function run({ command, report, hasOwnSession = false }: Step, output: number | 
         ...(report !== undefined && { [REPORT_FILE]: report }),
       },
     });
-    if (hasOwnSession && child.pid !== undefined) sessions.add(child.pid);
     child.on('error', reject);
-    child.on('close', (code, signal) => {
-      if (child.pid !== undefined) sessions.delete(child.pid);
-      resolve(code ?? (signal === null ? 1 : 128));
-    });
+    child.on('close', (code, signal) => resolve(code ?? (signal === null ? 1 : 128)));
   });
 }
 

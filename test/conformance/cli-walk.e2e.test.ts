@@ -2,7 +2,8 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { run } from '../e2e/harness/command.ts';
 import type { Daemon } from '../e2e/harness/daemon.ts';
-import { engineKinds, makeBed } from '../e2e/harness/engines.ts';
+import { type EngineKind, makeBed } from '../e2e/harness/engines.ts';
+import { LONG } from '../e2e/harness/long.ts';
 import { OwnNetwork } from '../e2e/harness/network.ts';
 
 /** How long the walk lets a service converge; a monitor period and a restart fit in twice. */
@@ -47,23 +48,25 @@ async function walk(daemon: Daemon): Promise<Walk> {
   return { checks, failures, planned };
 }
 
-// Most of it is waiting for services to converge and roll-outs to end, so that both engines wait at once.
-describe.concurrent('the docker CLI walks through swarm mode', () => {
-  test.each(engineKinds)('on the %s engine', { timeout: WALK_TIMEOUT_MS + 60_000 }, async (engine) => {
-    const bed = await makeBed(engine, { network: await OwnNetwork.make() });
-    try {
-      const { checks, failures, planned } = await walk(bed.daemon);
-      expect([...failures]).toEqual([]);
-      expect(planned).toBe(checks.length);
-      expect(checks.length).toBeGreaterThan(LEAST_CHECKS);
-      if (engine === 'embedded') {
-        const { status, stderr } = await bed.daemon.docker(['network', 'create', 'net']);
-        const refusal =
-          'creating networks of one machine (docker network create --driver bridge) is not implemented yet';
-        expect([status, stderr]).toEqual([1, expect.stringContaining(refusal)]);
-      }
-    } finally {
-      await bed.dispose();
+async function walkOn(engine: EngineKind): Promise<void> {
+  const bed = await makeBed(engine, { network: await OwnNetwork.make() });
+  try {
+    const { checks, failures, planned } = await walk(bed.daemon);
+    expect([...failures]).toEqual([]);
+    expect(planned).toBe(checks.length);
+    expect(checks.length).toBeGreaterThan(LEAST_CHECKS);
+    if (engine === 'embedded') {
+      const { status, stderr } = await bed.daemon.docker(['network', 'create', 'net']);
+      const refusal = 'creating networks of one machine (docker network create --driver bridge) is not implemented yet';
+      expect([status, stderr]).toEqual([1, expect.stringContaining(refusal)]);
     }
-  });
+  } finally {
+    await bed.dispose();
+  }
+}
+
+// Most of it is waiting for services to converge and roll-outs to end, so that both engines wait at once.
+describe.concurrent('the docker CLI walks through swarm mode', { timeout: WALK_TIMEOUT_MS + 60_000 }, () => {
+  test('on the embedded engine', () => walkOn('embedded'));
+  test('on the docker engine', { tags: [LONG.name] }, () => walkOn('docker'));
 });

@@ -1,3 +1,4 @@
+// @module-tag long
 import { existsSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { addressOf, findLab, type Lab, pathsOf } from '../../src/lab/index.ts';

@@ -1,3 +1,4 @@
+// @module-tag long
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { Cluster } from './harness/cluster.ts';
 import { run } from './harness/command.ts';

@@ -1,3 +1,4 @@
+// @module-tag long
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { importImages } from './harness/busybox.ts';
 import { Cluster } from './harness/cluster.ts';
