@@ -114,7 +114,8 @@ describe('a lab', () => {
     expect((await run('pgrep', ['-f', id])).stdout).toBe('');
     expect(await labOk(['ls'])).toMatch(/node3 +worker +\S+ +down/);
     await labOk(['start', '--lab', name]);
-    expect(await reaches('hub', 'node3')).toBe(true);
+    // For three seconds after the ping above the kernel asks who has the address; then it drops what has waited for the answer.
+    await until('it is reached again', () => reaches('hub', 'node3', 1));
     expect(await exec('node3', 'docker', 'ps', '-aq', '--no-trunc', '--filter', 'status=exited')).toBe(id);
   });
 
