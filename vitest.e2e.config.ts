@@ -30,8 +30,8 @@ class LongestFirst extends BaseSequencer {
 }
 
 /**
- * Tests on the real kernel and real engines, as root, no retries. Three files at a time: much of it is waiting, and what they make
- * on the machine bears names of its own, as daemons that share a machine must have. The three go on from file to file with what they
+ * Tests on the real kernel and real engines, as root, no retries. Four files at a time: much of it is waiting, and what they make
+ * on the machine bears names of its own, as daemons that share a machine must have. The four go on from file to file with what they
  * have loaded: no file changes what modules hold.
  */
 export default defineConfig({
@@ -41,7 +41,7 @@ export default defineConfig({
     pool: 'forks',
     isolate: false,
     experimental: { viteModuleRunner: false, nodeLoader: false },
-    maxWorkers: 3,
+    maxWorkers: 4,
     sequence: { sequencer: LongestFirst },
     testTimeout: 60_000,
     expect: { poll: { timeout: 20_000 } },

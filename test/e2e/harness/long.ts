@@ -1,4 +1,4 @@
-/** The tag of tests that `npm test` has no time for: long walks on real daemons, whose single steps other tests make too. */
+/** The tag of tests that `npm test` has no time for: the longest walks on real daemons. */
 export const LONG = {
   name: 'long',
   description:
