@@ -45,12 +45,12 @@ function simulation(name: string, ...what: readonly string[]): Step {
   return { name, command: [...program, '--no-shrink', '--threads', '1', ...what] };
 }
 
-/** Those that have not begun, the longest first. */
-const simulations: Step[] = [
+const plans: readonly Step[] = [
   simulation('sim', '--seeds', SEEDS, '--require-coverage'),
   simulation('sim of managers', '--seeds', CLUSTER_SEEDS, '--managers', '3', '--require-coverage'),
-  simulation('self-test', '--self-test'),
 ];
+/** Those that have not begun, the longest first. */
+const simulations = [...(playsAll ? plans.toReversed() : plans), simulation('self-test', '--self-test')];
 
 const checks: Step[] = [
   { name: 'types', command: ['node_modules/.bin/tsc', '-p', '.'] },
