@@ -1,7 +1,8 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { importImages } from './harness/busybox.ts';
 import { until } from './harness/command.ts';
-import { type Bed, engineKinds, makeBed } from './harness/engines.ts';
+import { type Bed, type EngineKind, makeBed } from './harness/engines.ts';
+import { LONG } from './harness/long.ts';
 import { untilRunning } from './harness/services.ts';
 
 /** Runs until SIGTERM, which ends it as one without a handler. Healthy while `/tmp/ok` is there. */
@@ -9,7 +10,10 @@ const SLIP = 'CMD ["sh", "-c", "trap \\"exit 143\\" TERM; touch /tmp/ok; sleep 9
 const CHECK = 'HEALTHCHECK --interval=200ms --timeout=10s --retries=2 CMD test -f /tmp/ok';
 const UNHEALTHY_TEXT = 'task: non-zero exit (143): dockerexec: unhealthy container';
 
-describe.each(engineKinds)('health of services on the %s engine', (engine) => {
+describe('health of services on the embedded engine', () => testHealth('embedded'));
+describe('health of services on the docker engine', { tags: [LONG.name] }, () => testHealth('docker'));
+
+function testHealth(engine: EngineKind): void {
   let bed: Bed;
   beforeAll(async () => {
     bed = await makeBed(engine);
@@ -198,4 +202,4 @@ describe.each(engineKinds)('health of services on the %s engine', (engine) => {
     expect(await psOf('cut')).toContain(UNHEALTHY_TEXT);
     await docker('service', 'rm', 'cut');
   });
-});
+}

@@ -1,13 +1,17 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { importImages } from './harness/busybox.ts';
 import { until } from './harness/command.ts';
-import { type Bed, engineKinds, makeBed } from './harness/engines.ts';
+import { type Bed, type EngineKind, makeBed } from './harness/engines.ts';
+import { LONG } from './harness/long.ts';
 import { OwnNetwork } from './harness/network.ts';
 import { untilRunning } from './harness/services.ts';
 
 const RUN = 'CMD ["sh", "-c", "trap \\"exit 0\\" TERM; sleep 9999 & wait"]';
 
-describe.each(engineKinds)('networks and ports of services on the %s engine', (engine) => {
+describe('networks and ports of services on the embedded engine', () => testNetworks('embedded'));
+describe('networks and ports of services on the docker engine', { tags: [LONG.name] }, () => testNetworks('docker'));
+
+function testNetworks(engine: EngineKind): void {
   let bed: Bed;
   let wire: OwnNetwork | undefined;
   beforeAll(async () => {
@@ -168,4 +172,4 @@ describe.each(engineKinds)('networks and ports of services on the %s engine', (e
     expect(new Set(given).size).toBe(4);
     await docker('service', 'rm', 'kept', 'next');
   });
-});
+}
