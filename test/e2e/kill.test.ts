@@ -11,8 +11,8 @@ const KILLS: Readonly<Record<EngineKind, number>> = {
   embedded: Number(process.env.KILLS ?? 180),
   docker: Number(process.env.KILLS ?? 20),
 };
-/** One kill of so many meets the start: the log is being read and cut, containers are being found again. */
-const IN_START_EVERY = 5;
+/** After one kill of so many, one more meets the start: the log is being read and cut, containers are being found again. */
+const IN_START_EVERY = 8;
 const WRITERS = 4;
 const RETRY_MS = 25;
 /** What is looked at after each kill: older services are removed again, so that the last kill costs what the first did. */
@@ -48,7 +48,6 @@ describe.each<EngineKind>(['embedded', 'docker'])('kill -9 of the daemon on the 
     const removed = new Set<string>();
     let endings = 0;
     let startMs = 0;
-    let killsInStart = 0;
     for (let kill = 0; kill < KILLS[engine]; kill++) {
       if (kill >= (endings * KILLS[engine]) / ENDINGS) await createEnding(daemon, endings++, random);
       await killUnderLoad(daemon, acknowledged, { kill }, async (written) => {
@@ -57,8 +56,6 @@ describe.each<EngineKind>(['embedded', 'docker'])('kill -9 of the daemon on the 
         await sleep(random.below(120));
       });
       if (kill % IN_START_EVERY === 1) {
-        kill++;
-        killsInStart++;
         const starting = await daemon.spawn();
         // It loads its program in the first third.
         await killUnderLoad(daemon, acknowledged, { kill, isStarting: true }, () =>
@@ -75,7 +72,7 @@ describe.each<EngineKind>(['embedded', 'docker'])('kill -9 of the daemon on the 
         removed.add(id);
       }
     }
-    expect(acknowledged.length + removed.size).toBeGreaterThanOrEqual(KILLS[engine] - killsInStart);
+    expect(acknowledged.length + removed.size).toBeGreaterThanOrEqual(KILLS[engine]);
     await untilRunning(daemon, 'steady', 2);
     const name = 'label=com.docker.swarm.service.name=steady';
     const now = await daemon.dockerOk(['ps', '-q', '--no-trunc', '--filter', name]);
