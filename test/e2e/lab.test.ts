@@ -115,7 +115,7 @@ describe('a lab', () => {
     expect(await labOk(['ls'])).toMatch(/node3 +worker +\S+ +down/);
     await labOk(['start', '--lab', name]);
     // For three seconds after the ping above the kernel asks who has the address; then it drops what has waited for the answer.
-    await until('it is reached again', () => reaches('hub', 'node3', 1));
+    await until('it is reached again', () => reaches('hub', 'node3', 1), 5_000);
     expect(await exec('node3', 'docker', 'ps', '-aq', '--no-trunc', '--filter', 'status=exited')).toBe(id);
   });
 
