@@ -3,6 +3,7 @@ import type { NetworkId, Node, NodeId } from '../../model/index.ts';
 import type { NetworksChange } from '../../rpc/index.ts';
 import type { View } from '../../store/index.ts';
 import type { ManagerLog } from '../turns.ts';
+import type { SilentManagers } from './silent-managers.ts';
 
 /** Then a round ends whoever is missing, ms: managers give up their own nodes before that. */
 const PATIENCE_MS = 12_000;
@@ -19,7 +20,7 @@ export interface RoundOptions {
   readonly change: NetworksChange;
   readonly ask: AskManager;
   /** Managers that are not waited for; kept up to date. */
-  readonly silent: Set<NodeId>;
+  readonly silent: SilentManagers;
   /** Called once: all nodes hold the change, or had the time for it. */
   readonly onKnown: () => void;
 }

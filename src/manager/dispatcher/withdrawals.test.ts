@@ -177,6 +177,27 @@ test('a node that is down, or a manager that did not answer before, holds nothin
   expect(told).toEqual(['node1: a', 'node1: b']);
 });
 
+// Found by the simulator, seed 3121 with three managers: it was taken for silent until the next stop, which did not wait for it.
+test('a manager that answers again is waited for again, also by the first stop after that', async () => {
+  const { change, confirm, pass, questions, reachable, told } = world();
+  reachable.delete(m2);
+  change('a', { DesiredState: 'shutdown' });
+  await confirm('node1', 'node2');
+  await pass(12_000);
+  expect(told).toEqual(['node1: a']);
+  await pass(60_000);
+  reachable.add(m2);
+  await pass(5_000);
+  questions.length = 0;
+  await pass(60_000);
+  expect(questions).toEqual([]);
+  change('b', { DesiredState: 'shutdown' });
+  await confirm('node1', 'node2');
+  expect(told).toEqual(['node1: a']);
+  await confirm('node3');
+  expect(told).toEqual(['node1: a', 'node1: b']);
+});
+
 test('a new session hears again of what is to be stopped', async () => {
   const { change, confirm, managers, told } = world();
   change('a', { DesiredState: 'shutdown' });

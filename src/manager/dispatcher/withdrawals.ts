@@ -10,6 +10,7 @@ import {
 } from '../../model/index.ts';
 import type { NetworksChange, RemoteManager } from '../../rpc/index.ts';
 import { Confirmations, type ConfirmationsOptions, type Follower } from './confirmations.ts';
+import { SilentManagers } from './silent-managers.ts';
 import { type AskManager, Round } from './withdrawal-round.ts';
 
 /** A node without a manager is waited for as long as that, ms: agents find another one, and daemons restart, in less. */
@@ -40,13 +41,18 @@ export class Withdrawals {
   readonly #rounds = new Set<Round>();
   /** Nodes that no manager answers for, and since when. */
   readonly #absent = new Map<NodeId, Instant>();
-  /** Managers that did not answer in time: nobody waits for them until they do. */
-  readonly #silent = new Set<NodeId>();
+  readonly #silent: SilentManagers;
   #group: Group | undefined;
 
   constructor(options: WithdrawalsOptions) {
     this.#options = options;
     this.#confirmations = new Confirmations(options);
+    this.#silent = new SilentManagers({
+      clock: options.clock,
+      isManager: (id) => options.managers().some(({ nodeId }) => nodeId === id),
+      // One that lags behind would hold up stops as one that is away does.
+      probe: (manager, signal) => this.#ask(manager, { index: options.view.index, networks: [] }, signal),
+    });
   }
 
   /** Walks all nodes. `hasSession`: with this manager, which may also hold some by what it wrote in an earlier life. */
