@@ -17,6 +17,12 @@ test.each([
   expect(counts.get('branch stores compared')).toBeGreaterThan(0);
 });
 
+// Found by the simulator, seed 3119: the invariant knew that a service waits for an address only by its tasks.
+test('a service without tasks waits for its virtual addresses while one of its networks is full', async () => {
+  const { failure } = await runScenario({ scenario: drawScenario(clusterPlan(3), 3119) });
+  expect(failure).toBeUndefined();
+});
+
 /** The two large ones are played at a tenth of their size: at the whole they take half a minute of a processor. */
 function inSmall(plan: Plan): Plan {
   const events = plan.events.map(({ request, ...event }) => {

@@ -20,6 +20,7 @@ import {
 import type { View } from '../../store/index.ts';
 import { getsDone, runsOn } from '../world/images.ts';
 import type { World } from '../world/world.ts';
+import { freeIn } from './nobody-waits-in-vain.ts';
 import { placeText } from './places.ts';
 
 /** Roll-outs that go on, so that the cluster is not where it is going. */
@@ -111,15 +112,13 @@ function isHeldUp({ UpdateStatus }: Service): boolean {
   return UpdateStatus?.State === 'paused' || UpdateStatus?.State === 'rollback_paused';
 }
 
-/** A network of the service in which it should have a virtual address; where addresses run out by plan it may wait for one. */
+/** A network of the service in which it should have a virtual address. It gets all that it lacks at once, so none while one of them is full. */
 function networkWithoutVip(view: View, { Spec, Endpoint }: Service): string | undefined {
   const given = new Set<string>((Endpoint?.VirtualIPs ?? []).map(({ NetworkID }) => NetworkID));
-  for (const { Target = '' } of Spec.TaskTemplate?.Networks ?? []) {
-    const network = view.get('network', Target);
-    const isLarge = network?.Spec.IPAM?.Config?.[0]?.Subnet === undefined;
-    if (network !== undefined && isLarge && !given.has(Target)) return network.Spec.Name;
-  }
-  return undefined;
+  const bare = (Spec.TaskTemplate?.Networks ?? []).flatMap(({ Target = '' }) =>
+    given.has(Target) ? [] : (view.get('network', Target) ?? []),
+  );
+  return bare.some((network) => freeIn(view, network) <= 0) ? undefined : bare[0]?.Spec.Name;
 }
 
 /** Where the policy forbids a restart a slot may rightly have nothing that runs. */

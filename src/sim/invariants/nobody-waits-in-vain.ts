@@ -88,7 +88,7 @@ function freeAddresses(view: View): Free {
 }
 
 /** Addresses that nothing has and that have rested, at least, in the subnet of a network that has the fewest. */
-function freeIn(view: View, network: Network): number {
+export function freeIn(view: View, network: Network): number {
   let taken = 0;
   for (const { thing } of owned(view)) if (thing.endsWith(` of ${network.ID}`)) taken++;
   for (const { NetworksAttachments = [], Status, Internal } of view.list('task'))
