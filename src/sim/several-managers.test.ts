@@ -23,6 +23,12 @@ test('a service without tasks waits for its virtual addresses while one of its n
   expect(failure).toBeUndefined();
 });
 
+// Found by the simulator, seed 4011: the invariant took the node as it was when the restart was written, not when it was decided.
+test('a task that ends on a drained node is moved at once, also where the node is active again before that is written', async () => {
+  const { failure } = await runScenario({ scenario: drawScenario(clusterPlan(3), 4011), untilMs: 210_000 });
+  expect(failure).toBeUndefined();
+});
+
 /** The two large ones are played at a tenth of their size: at the whole they take half a minute of a processor. */
 function inSmall(plan: Plan): Plan {
   const events = plan.events.map(({ request, ...event }) => {

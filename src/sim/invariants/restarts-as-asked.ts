@@ -1,4 +1,4 @@
-import { isJob, isTerminal, restartPolicy, type Task } from '../../model/index.ts';
+import { isJob, isTerminal, type Node, restartPolicy, type Task } from '../../model/index.ts';
 import type { Commit, View } from '../../store/index.ts';
 import type { World } from '../world/world.ts';
 import type { Invariant } from './invariant.ts';
@@ -12,14 +12,20 @@ export const restartsAsAsked: Invariant = {
   observe: (world) => {
     /** Restarts of a slot since its service's spec was accepted, by both. */
     const restarts = new Map<string, number>();
+    /** The entry with which a node that was given up came into service again. */
+    const backAt = new Map<string, number>();
     return {
-      committed: ({ changes, storeTime }, view) => {
+      committed: ({ changes, index, storeTime }, view) => {
         for (const changed of changes) {
+          if (changed.table === 'node' && isGivenUp(changed.before) && !isGivenUp(changed.after))
+            backAt.set(changed.id, index);
           if (changed.table !== 'task' || changed.before !== undefined || changed.after === undefined) continue;
           // One that is withdrawn in the entry that creates it never starts: its place had another.
           if (!isWanted(changed.after)) continue;
           const predecessor = restartedBy(changes, changed.after);
           if (predecessor === undefined) continue;
+          // It had ended while its node was given up, which the leader may have decided by.
+          if (predecessor.Internal.Revision < (backAt.get(predecessor.NodeID ?? '') ?? 0)) continue;
           const task = changed.after;
           check(world, view, { predecessor, task, spec: specBefore(changes, view, task), storeTime, restarts });
         }
@@ -64,12 +70,14 @@ function isSamePlace(a: Task, b: Task): boolean {
   return a.ServiceID === b.ServiceID && a.Slot === b.Slot && (a.Slot > 0 || a.NodeID === b.NodeID);
 }
 
+function isGivenUp(node: Node | undefined): boolean {
+  return node?.Status.State !== 'ready' || (node.Spec.Availability ?? 'active') !== 'active';
+}
+
 function check(world: World, view: View, { predecessor, task, spec, storeTime, restarts }: Restart): void {
   const service = view.get('service', task.ServiceID);
-  const node = view.get('node', predecessor.NodeID ?? '');
   // From a node that is given up tasks are moved at once.
-  if (service === undefined || node?.Status.State !== 'ready' || (node.Spec.Availability ?? 'active') !== 'active')
-    return;
+  if (service === undefined || isGivenUp(view.get('node', predecessor.NodeID ?? ''))) return;
   const { condition, delayMs, maxAttempts } = restartPolicy(templateOf(view, predecessor)?.Spec ?? {});
   const fail = (text: string) => world.fail('restarts-as-asked', `${placeText(view, task)} ${text}`);
   const isDone = predecessor.Status.State === 'complete' && (condition === 'on-failure' || isJob(service.Spec));
