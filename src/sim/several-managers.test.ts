@@ -29,6 +29,12 @@ test('a task that ends on a drained node is moved at once, also where the node i
   expect(failure).toBeUndefined();
 });
 
+// Found by the simulator, seed 5254: the invariant looked 4 ms after the hand-over.
+test('a leader that becomes a worker is followed by another', async () => {
+  const { failure } = await runScenario({ scenario: drawScenario(clusterPlan(3), 5254), untilMs: 160_000 });
+  expect(failure).toBeUndefined();
+});
+
 /** The two large ones are played at a tenth of their size: at the whole they take half a minute of a processor. */
 function inSmall(plan: Plan): Plan {
   const events = plan.events.map(({ request, ...event }) => {

@@ -12,6 +12,9 @@ const COMPARED_EVERY = 5;
 /** Two elections with all their chance, and the first entries. */
 const LED_WITHIN: Micros = ms(8_000);
 
+/** From the entry that makes a leader a worker until the next one leads: less than it takes followers to miss a leader. */
+const HANDED_OVER_WITHIN: Micros = ms(500);
+
 /** What only several managers can get wrong: a term has one leader, and equal entries make equal stores. */
 export const managersAgree: Invariant = {
   name: 'managers-agree',
@@ -56,14 +59,23 @@ function differenceOf(one: View, other: View): string | undefined {
 export const leadershipReturns: Invariant = {
   name: 'leadership-returns',
   about: 'managers that no fault touches have a leader within seconds',
-  observe: (world) => ({
-    looked: (view) => {
-      if (view !== undefined || !world.hasSeveralManagers) return;
-      const since = world.timeline.now - world.calmSince();
-      if (since > LED_WITHIN)
-        world.fail('leadership-returns', `no manager leads, ${since / 1_000_000} s after the last fault`);
-    },
-  }),
+  observe: (world) => {
+    let handedOverBy: Micros = 0;
+    return {
+      committed: ({ changes }) => {
+        for (const { table, id, before, after } of changes) {
+          const isDemoted = table === 'node' && before?.Spec.Role === 'manager' && after?.Spec.Role === 'worker';
+          if (isDemoted && id === world.leader()?.nodeId) handedOverBy = world.timeline.now + HANDED_OVER_WITHIN;
+        }
+      },
+      looked: (view) => {
+        if (view !== undefined || !world.hasSeveralManagers || world.timeline.now < handedOverBy) return;
+        const since = world.timeline.now - world.calmSince();
+        if (since > LED_WITHIN)
+          world.fail('leadership-returns', `no manager leads, ${since / 1_000_000} s after the last fault`);
+      },
+    };
+  },
 };
 
 /** Every manager serves reads: behind a barrier each shows what any client was told before. */
