@@ -189,6 +189,22 @@ describe('the ends', () => {
     });
   });
 
+  // Found by the simulator, seed 6345 with three managers.
+  test('an unhealthy container that the engine fails to stop stays out of the balancers', () => {
+    const play = new Play().run().take({ kind: 'seen', container: { ...running, health: 'unhealthy' } });
+    expect(play.failed('no engine', true).machine.status).toMatchObject({
+      Err: 'no engine (will try again)',
+      IsFailing: true,
+    });
+  });
+
+  test('one that an earlier process called failing is stopped, whatever its check says by now', () => {
+    const play = new Play('running');
+    play.machine = { ...play.machine, status: { ...play.machine.status, IsFailing: true } };
+    expect(play.listed({ ...running, health: 'healthy' }).step).toBe('stop');
+    expect(play.done(ended(143)).machine.status.Err).toBe('task: non-zero exit (143): dockerexec: unhealthy container');
+  });
+
   test('a health check without verdict ends the start', () => {
     const play = new Play().run({ ...running, health: 'starting', verdictMs: 500 });
     play.wait(500);
@@ -401,6 +417,18 @@ describe('after a reboot', () => {
       Message: 'started again after the machine restarted',
       ContainerStatus: { PID: 7 },
     });
+  });
+
+  test('one that was failing before is judged anew', () => {
+    const play = new Play('running');
+    play.machine = { ...play.machine, status: { ...play.machine.status, IsFailing: true } };
+    play.listed(ended(255), true).wait(ALONE_RESTART_MS);
+    play.done({ ...running, startedAt: '1970-01-01T00:01:00Z', health: 'starting' });
+    expect([play.step, play.machine.status.State, play.machine.status.IsFailing]).toEqual([
+      undefined,
+      'running',
+      undefined,
+    ]);
   });
 
   test('a job that had finished is complete; one whose policy forbids it does not start again', () => {

@@ -113,15 +113,15 @@ function observeHealth(machine: TaskMachine, container: ContainerFacts, now: Ins
 }
 
 function observeRunning(machine: TaskMachine, container: ContainerFacts, now: Instant): TaskMachine | undefined {
-  if (container.health === 'unhealthy' && machine.stopCause === undefined)
-    return {
-      ...machine,
-      stopCause: UNHEALTHY,
-      status: { ...machine.status, Timestamp: timestamp(now), IsFailing: true },
-    };
-  if (machine.alone?.phase !== 'starting' && machine.status.Message !== MACHINE_RESTARTED) return undefined;
-  const again = to(machine, 'running', { message: STARTED_AGAIN, at: now });
-  return { ...again, alone: undefined, diedWithMachine: false };
+  const { alone, status, stopCause } = machine;
+  if (alone?.phase === 'starting' || status.Message === MACHINE_RESTARTED) {
+    const again = to(machine, 'running', { message: STARTED_AGAIN, at: now });
+    return { ...again, alone: undefined, diedWithMachine: false };
+  }
+  // An earlier process of this agent may have taken it out of the balancers, and died before the stop.
+  const isFailing = container.health === 'unhealthy' || status.IsFailing === true;
+  if (!isFailing || stopCause !== undefined) return undefined;
+  return { ...machine, stopCause: UNHEALTHY, status: { ...status, Timestamp: timestamp(now), IsFailing: true } };
 }
 
 function observeEnd(machine: TaskMachine, now: Instant): TaskMachine | undefined {
@@ -168,8 +168,9 @@ function endOf({ finishedAt }: ContainerFacts, status: TaskStatus, now: Instant)
 /** Shows what the task waits for, and takes it back when it goes on. */
 function noted(machine: TaskMachine, now: Instant): TaskMachine | undefined {
   if (machine.status.Err === machine.note) return undefined;
-  const { State, Message } = machine.status;
-  return to(machine, State, { message: Message, error: machine.note, at: now });
+  const { State, Message, IsFailing } = machine.status;
+  const told = to(machine, State, { message: Message, error: machine.note, at: now });
+  return IsFailing === undefined ? told : { ...told, status: { ...told.status, IsFailing } };
 }
 
 interface Move {
