@@ -1,6 +1,7 @@
 import { once } from 'node:events';
-import { request as httpRequest, type IncomingMessage, type Server } from 'node:http';
+import { request as httpRequest, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { connect, type Socket } from 'node:net';
+import { text as textOf } from 'node:stream/consumers';
 import { afterEach, describe, expect, test } from 'vitest';
 import type { Probing } from '../../engine/docker/index.ts';
 import { answerJson, StubEngine, type StubOptions } from '../../engine/docker/testing/stub-engine.ts';
@@ -266,6 +267,15 @@ describe('streams', () => {
     await expect(ask(port, '/containers/c/export')).rejects.toThrow('aborted');
   });
 
+  test('a document that breaks off is told with 503', async () => {
+    const port = await serve({
+      handle: (_call, response) => void response.write('[{"Id":', () => response.destroy()),
+    });
+    const answer = await ask(port, '/containers/json');
+    expect(answer.status).toBe(503);
+    expect(messageIn(answer.text)).toContain('it was closed');
+  });
+
   test('an engine that is not there is told with 503', async () => {
     const port = await serve({});
     await stub.vanish();
@@ -276,11 +286,44 @@ describe('streams', () => {
 });
 
 describe('an engine that hangs', () => {
+  const impatient: Probing = { firstMs: 5, mostMs: 5, timeoutMs: 20 };
+  const hang = { status: 503, text: expect.stringContaining('it hangs (GET /_ping took longer than 20 ms)') };
+
   test('is told with 503 once it does not say that it lives', async () => {
-    const port = await serve({ handle: () => undefined }, { firstMs: 5, mostMs: 5, timeoutMs: 20 });
-    const answer = await ask(port, '/containers/json');
-    expect(answer.status).toBe(503);
-    expect(messageIn(answer.text)).toContain('it hangs (GET /_ping took longer than 20 ms)');
+    const port = await serve({ handle: () => undefined }, impatient);
+    expect(await ask(port, '/containers/json')).toMatchObject(hang);
+  });
+
+  test.each(['/v1.41/containers/json', '/v1.50/images/json'])('also in the middle of a document: %s', async (path) => {
+    const handle: StubOptions['handle'] = (call, response) =>
+      void (call.path === '/_ping' || response.write('[{"Id":'));
+    const port = await serve({ newest: '1.41', handle }, impatient);
+    expect(await ask(port, path)).toMatchObject(hang);
+  });
+
+  test.each([
+    ['GET', '/v1.50/containers/c/logs?stdout=1', {}],
+    ['POST', '/v1.50/containers/c/attach?stream=1', { connection: 'Upgrade', upgrade: 'tcp' }],
+  ])('also when it is asked what kind of stream will come: %s %s', async (method, path, headers) => {
+    const port = await serve({ newest: '1.41', handle: () => undefined }, impatient);
+    expect(await ask(port, path, { method, headers })).toMatchObject(hang);
+  });
+
+  test('does not end a stream that has begun', async () => {
+    let building: ServerResponse | undefined;
+    let lives = true;
+    const handle: StubOptions['handle'] = (call, response) => {
+      if (call.path === '/_ping') return void (lives ? response.end('OK') : response.destroy());
+      if (call.path !== '/build') return;
+      building = response;
+      response.write('first, ');
+    };
+    const port = await serve({ handle }, { ...impatient, timeoutMs: 5_000 });
+    const answer = await begin(port, '/build', { method: 'POST' });
+    lives = false;
+    expect((await ask(port, '/containers/json')).status).toBe(503);
+    building?.end('last');
+    expect(await textOf(answer)).toBe('first, last');
   });
 
   test('is not one that works long', async () => {

@@ -6,6 +6,7 @@ import {
   defaultProbing,
   type EngineConnection,
   type Probing,
+  type RawRequest,
   readWhole,
   type UpgradeReply,
   versionText,
@@ -34,7 +35,7 @@ const MAX_REFUSAL_BYTES = 1024 * 1024;
 /**
  * Hands containers, images, exec, volumes and builds over to a Docker Engine. The engine is asked in the client's version where it
  * speaks that, else in its nearest; what the two see differently is bridged, and what the engine is too old for is refused by name.
- * Bodies and raw streams pass both ways without being held. `connection` should be the API's own, so that clients that follow
+ * Requests' bodies and all streams pass without being held. `connection` should be the API's own, so that clients that follow
  * streams don't take the agent's place.
  */
 export function createDockerPassage(
@@ -74,33 +75,59 @@ interface EngineBelow {
   readonly nameServerFor: NameServerFor | undefined;
 }
 
-async function serve(
-  { connection, probing, nameServerFor }: EngineBelow,
-  passed: PassageRequest,
-  response: ServerResponse,
-): Promise<void> {
-  const crossing = await crossingOf(connection, passed);
+async function serve(engine: EngineBelow, passed: PassageRequest, response: ServerResponse): Promise<void> {
+  const crossing = await crossingOf(engine.connection, passed);
   const { request, method, signal } = passed;
   const path = enginePath(crossing, passed);
   const sent = hasBodyRules(crossing) ? crossBody(crossing, await readOptions(passed, response)) : undefined;
-  const options = sent && (await onNetworks(crossing, sent, nameServerFor));
+  const options = sent && (await onNetworks(crossing, sent, engine.nameServerFor));
   const body = options ?? (hasBody(request) ? request : null);
-  const streamType = await bridgedStreamType(crossing, { path: passed.path, body: options, signal }, connection);
   const headers = requestHeaders(request.headers, body === request);
-  const forward = (until: AbortSignal) => connection.forward({ method, path, headers, body, signal: until });
-  const reply = await whileAlive(connection, probing, signal, forward);
-  const headed = answerHeaders(reply.headers);
-  if (streamType !== undefined && reply.statusCode === 200) headed['content-type'] = streamType;
-  if (reply.statusCode === 200 && hasAnswerRules(crossing)) {
-    const text = Buffer.from(crossAnswer(crossing, await readWhole(reply.body)));
-    response.writeHead(200, { ...headed, 'content-length': String(text.length) });
-    response.end(text);
+  const handed = { crossing, passed, options, sent: { method, path, headers, body, signal } };
+  const { streams, upgrades } = crossing.route;
+  await (streams || upgrades ? serveStream : serveDocument)(engine, handed, response);
+}
+
+interface Handed {
+  readonly crossing: Crossing;
+  readonly passed: PassageRequest;
+  /** The body, where it was read to cross. */
+  readonly options: Buffer | undefined;
+  readonly sent: RawRequest;
+}
+
+/** Says nothing before the document is whole, so that an engine that hangs or ends in the middle of it can still be told of. */
+async function serveDocument(
+  { connection, probing }: EngineBelow,
+  { crossing, sent }: Handed,
+  response: ServerResponse,
+): Promise<void> {
+  const ask = (signal: AbortSignal) => connection.forwardWhole({ ...sent, signal });
+  const { statusCode, headers, body } = await whileAlive(connection, probing, sent.signal, ask);
+  if (statusCode !== 200 || !hasAnswerRules(crossing)) {
+    response.writeHead(statusCode, answerHeaders(headers)).end(body);
     return;
   }
-  response.writeHead(reply.statusCode, headed);
+  const text = Buffer.from(crossAnswer(crossing, body.toString('utf8')));
+  response.writeHead(200, { ...answerHeaders(headers), 'content-length': String(text.length) }).end(text);
+}
+
+/** A stream that has begun waits for an engine that hangs: a build of an hour is not given up for a pause of seconds. */
+async function serveStream(
+  { connection, probing }: EngineBelow,
+  { crossing, passed, options, sent }: Handed,
+  response: ServerResponse,
+): Promise<void> {
+  const { streamType, reply } = await whileAlive(connection, probing, sent.signal, async (signal) => ({
+    streamType: await bridgedStreamType(crossing, { path: passed.path, body: options, signal }, connection),
+    reply: await connection.forward({ ...sent, signal }),
+  }));
+  const headers = answerHeaders(reply.headers);
+  if (streamType !== undefined && reply.statusCode === 200) headers['content-type'] = streamType;
+  response.writeHead(reply.statusCode, headers);
   // Who follows a stream waits for its head, long before the first byte.
   response.flushHeaders();
-  await passOn(connection, reply.body, response, signal);
+  await passOn(connection, reply.body, response, sent.signal);
 }
 
 async function passOn(
@@ -130,10 +157,11 @@ async function serveUpgrade({ connection, probing }: EngineBelow, passed: Passag
   const { method, signal } = passed;
   const { body, socket } = taken;
   const path = enginePath(crossing, passed);
-  const streamType = await bridgedStreamType(crossing, { path: passed.path, body, signal }, connection);
   const headers = upgradeHeaders(passed.request.headers);
-  const upgrade = (until: AbortSignal) => connection.upgrade({ method, path, headers, body, signal: until });
-  const reply = await whileAlive(connection, probing, signal, upgrade);
+  const { streamType, reply } = await whileAlive(connection, probing, signal, async (until) => ({
+    streamType: await bridgedStreamType(crossing, { path: passed.path, body, signal: until }, connection),
+    reply: await connection.upgrade({ method, path, headers, body, signal: until }),
+  }));
   if (reply.kind === 'answered') return answerPlainly(reply, socket);
   try {
     const later = resizeAfterStart(crossing, passed.path, body);

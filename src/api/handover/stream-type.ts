@@ -1,5 +1,5 @@
 import type { EngineConnection } from '../../engine/docker/index.ts';
-import { memberOf, parseExact, readWhole, versionText } from '../../engine/docker/index.ts';
+import { memberOf, parseExact, versionText } from '../../engine/docker/index.ts';
 import { streamContentType } from '../http/raw-stream.ts';
 import { parseDocument } from './body-rules.ts';
 import { type Crossing, clientAloneHas, engineAloneHas } from './crossing.ts';
@@ -41,8 +41,9 @@ async function hasContainerTerminal(
   path: string,
   signal: AbortSignal,
 ): Promise<boolean | undefined> {
-  const { statusCode, body } = await connection.forward({ method: 'GET', path, headers: {}, body: null, signal });
-  const text = await readWhole(body);
+  const { statusCode, body } = await connection.forwardWhole({ method: 'GET', path, headers: {}, body: null, signal });
   // The answer to the request itself will say what is wrong.
-  return statusCode === 200 ? memberOf(memberOf(parseExact(text), 'Config'), 'Tty') === true : undefined;
+  return statusCode === 200
+    ? memberOf(memberOf(parseExact(body.toString('utf8')), 'Config'), 'Tty') === true
+    : undefined;
 }

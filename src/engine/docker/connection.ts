@@ -52,6 +52,12 @@ export interface EngineStream {
   readonly body: Readable;
 }
 
+export interface WholeAnswer {
+  readonly statusCode: number;
+  readonly headers: EngineStream['headers'];
+  readonly body: Buffer;
+}
+
 /**
  * All traffic with one Docker Engine: keeps connections, negotiates the version, tells outages from refusals. Callers that must not
  * starve each other (the agent, clients of the API) hold one each.
@@ -121,6 +127,16 @@ export class EngineConnection {
       // The method is a client's own; the engine refuses those that it does not know.
       const sent = { method: method as Dispatcher.HttpMethod, path, headers, body, signal };
       return await this.#counted((pool) => pool.request(sent));
+    } catch (error) {
+      throw request.signal.aborted ? request.signal.reason : outageOf(this.address, error);
+    }
+  }
+
+  /** Like `forward`, and reads the answer whole: one that breaks off rejects as one that never began. */
+  async forwardWhole(request: RawRequest): Promise<WholeAnswer> {
+    const { statusCode, headers, body } = await this.forward(request);
+    try {
+      return { statusCode, headers, body: await readBytes(body, MAX_DOCUMENT_BYTES) };
     } catch (error) {
       throw request.signal.aborted ? request.signal.reason : outageOf(this.address, error);
     }
@@ -252,6 +268,10 @@ function queryText(query: Query = {}): string {
 
 /** Reads a body up to the limit of documents. */
 export async function readWhole(body: Readable, limitBytes = MAX_DOCUMENT_BYTES): Promise<string> {
+  return (await readBytes(body, limitBytes)).toString('utf8');
+}
+
+async function readBytes(body: Readable, limitBytes: number): Promise<Buffer> {
   const chunks: Buffer[] = [];
   let size = 0;
   for await (const chunk of body as AsyncIterable<Buffer>) {
@@ -259,5 +279,5 @@ export async function readWhole(body: Readable, limitBytes = MAX_DOCUMENT_BYTES)
     if (size > limitBytes) throw new Error(`the answer is larger than ${limitBytes} bytes`);
     chunks.push(chunk);
   }
-  return Buffer.concat(chunks, size).toString('utf8');
+  return Buffer.concat(chunks, size);
 }
