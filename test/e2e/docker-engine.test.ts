@@ -32,14 +32,14 @@ describe.runIf(hasDockerd)('a Docker Engine, also one that fails', () => {
 
   test('one that hangs is told from one that answers by its deadline', async () => {
     const engine = await open(dockerd, { queryMs: 300 });
-    dockerd.signal('SIGSTOP');
+    await dockerd.halt();
     try {
       await expect(engine.describe(signal())).rejects.toMatchObject({
         code: 'engine-unreachable',
         kind: 'unavailable',
       });
     } finally {
-      dockerd.signal('SIGCONT');
+      dockerd.resume();
       await engine.close();
     }
   });

@@ -129,7 +129,7 @@ describe.runIf(hasDockerd)('an engine that goes away', () => {
   });
 
   test('halted: requests to it end with 503, the cluster is served, writes are taken', async () => {
-    dockerd.signal('SIGSTOP');
+    await dockerd.halt();
     try {
       const waiting = inTime(ANSWER_WITHIN_MS, () => daemon.get('/containers/json'));
       await seesNodes(
@@ -143,7 +143,7 @@ describe.runIf(hasDockerd)('an engine that goes away', () => {
       await inTime(OWN_ANSWER_WITHIN_MS, () => daemon.get('/tasks'));
       expect((await waiting).status).toBe(503);
     } finally {
-      dockerd.signal('SIGCONT');
+      dockerd.resume();
     }
     await settled({ web: 2, newcomer: 1, patient: 1 });
     expect(JSON.stringify((await daemon.get('/info')).body)).not.toContain('Cannot connect');

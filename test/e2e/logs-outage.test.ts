@@ -37,10 +37,10 @@ describe.runIf(hasDockerd)('a service on two nodes, of which the engine of one h
     ];
     await daemon.dockerOk([...create, 'busybox', ...untilStopped()]);
     await untilRunning(daemon, 'talker', 2);
-    bed.dockerd?.signal('SIGSTOP');
+    await bed.dockerd?.halt();
   });
   afterAll(async () => {
-    bed?.dockerd?.signal('SIGCONT');
+    bed?.dockerd?.resume();
     await other?.dispose();
     await bed?.dispose();
   });

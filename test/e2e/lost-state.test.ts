@@ -4,6 +4,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { succeed, until } from './harness/command.ts';
 import type { Daemon } from './harness/daemon.ts';
 import { type Bed, makeBed } from './harness/engines.ts';
+import { halt } from './harness/halt.ts';
 import { startService } from './harness/services.ts';
 
 let bed: Bed;
@@ -55,7 +56,7 @@ test('state whose files can not be written any more ends the daemon; containers 
 test('state that is removed under the daemon ends it before it acknowledges what no disk holds; containers live on', async () => {
   const pid = await pidOf(container);
   // It stands still meanwhile: an agent that has just started writes its file anew, into a directory that is being emptied.
-  process.kill(daemon.pid, 'SIGSTOP');
+  await halt(daemon.pid);
   try {
     await rm(join(daemon.directory, 'state', 'swarm'), { recursive: true });
   } finally {

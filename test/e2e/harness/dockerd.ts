@@ -7,6 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { Client } from 'undici';
 import { importBusybox } from './busybox.ts';
+import { halt } from './halt.ts';
 import type { OwnNetwork } from './network.ts';
 import { untilNoTrace } from './traces.ts';
 
@@ -32,8 +33,10 @@ export interface Dockerd {
   crash(): Promise<void>;
   /** Starts it again on the same state. */
   restart(): Promise<void>;
-  /** Halts it and lets it go on: an engine that hangs. */
-  signal(signal: 'SIGSTOP' | 'SIGCONT'): void;
+  /** Makes it an engine that hangs; resolves once it does. */
+  halt(): Promise<void>;
+  /** Lets it go on, if it was halted. */
+  resume(): void;
   /** Ends daemon and containers and removes all that they left; may be called twice. */
   stop(): Promise<void>;
 }
@@ -108,8 +111,12 @@ class OwnDockerd implements Dockerd {
     await rm(join(this.directory, 'docker.pid'), { force: true });
   }
 
-  signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
-    process.kill(this.pid, signal);
+  halt(): Promise<void> {
+    return halt(this.pid);
+  }
+
+  resume(): void {
+    this.#process?.kill('SIGCONT');
   }
 
   stop(): Promise<void> {
@@ -137,7 +144,7 @@ class OwnDockerd implements Dockerd {
   }
 
   async #clean(): Promise<void> {
-    if (this.#process?.exitCode === null) this.signal('SIGCONT');
+    this.resume();
     // The daemon would give each of them its grace.
     for (const pid of await processesOf(this.directory, this.#namespace, 'containers')) killIfThere(pid);
     await endProcess(this.#process, 'SIGTERM');

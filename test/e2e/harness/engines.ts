@@ -28,9 +28,14 @@ export async function makeBed(engine: EngineKind, options: Partial<DaemonOptions
       daemon,
       dockerd,
       dispose: async () => {
-        await daemon.dispose();
-        await dockerd?.stop();
-        await options.network?.dispose();
+        // A test that ran out of time may have left it halted.
+        dockerd?.resume();
+        try {
+          await daemon.dispose();
+        } finally {
+          await dockerd?.stop();
+          await options.network?.dispose();
+        }
       },
     };
   } catch (error) {

@@ -65,7 +65,7 @@ function processes(isOurs: (text: string) => boolean): string[] {
 const passedOver = ['ENOENT', 'ESRCH', 'EACCES'];
 
 /** What is read of a process, a control group or a directory that may go at any moment; nothing when it has. */
-function ifThere<T>(read: () => T): T | undefined {
+export function ifThere<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch (error) {
