@@ -160,8 +160,9 @@ export class Dispatcher {
       }
     }
     this.#assignments.flushSoon();
-    this.withdrawals.noteCommit();
     const managers = this.#options.managers();
+    if (managers !== this.#toldManagers) this.withdrawals.noteManagers();
+    this.withdrawals.noteCommit();
     const hasNewTerms = commit.changes.some(({ table }) => table === 'cluster') && this.#terms.areNews;
     if (managers === this.#toldManagers && !hasNewTerms) return;
     this.#toldManagers = managers;

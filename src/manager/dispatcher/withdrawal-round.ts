@@ -59,6 +59,10 @@ export class Round {
     this.#absent.delete(nodeId);
   }
 
+  awaitManagerNoMore(manager: NodeId): void {
+    this.#asked.delete(manager);
+  }
+
   /** Anew where it was asked before. */
   ask(manager: NodeId): void {
     const { ask, change, clock, silent } = this.#options;

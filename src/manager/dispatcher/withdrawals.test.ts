@@ -45,12 +45,13 @@ function world() {
   });
   const held = new Map(Object.entries(holders));
   const reachable = new Set([m1, m2]);
+  let listed: readonly NodeId[] = [m1, m2];
   const managers = new Map<NodeId, Withdrawals>();
   for (const nodeId of [m1, m2]) {
     const one = new Withdrawals({
       ...{ nodeId, view: store, clock, log: new MemoryLog() },
       followers: () => [...held].flatMap(([id, holder]) => (holder === nodeId ? [sessionOf(id)] : [])),
-      managers: () => [m1, m2].map((id) => ({ nodeId: id, address: '' })),
+      managers: () => listed.map((id) => ({ nodeId: id, address: '' })),
       askManager: async (manager, asked) => {
         questions.push(`${nodeId} asks ${manager}`);
         const other = managers.get(manager);
@@ -83,7 +84,14 @@ function world() {
     clock.advance(ms);
     await settle();
   };
-  return { store, change, place, confirm, pass, told, questions, managers, held, reachable };
+  /** These are the managers from now on, and the others answer no more. */
+  const list = (...ids: readonly NodeId[]) => {
+    listed = ids;
+    reachable.clear();
+    for (const id of ids) reachable.add(id);
+    managers.get(m1)?.noteManagers();
+  };
+  return { list, store, change, place, confirm, pass, told, questions, managers, held, reachable };
 }
 
 const m1 = 'm1' as NodeId;
@@ -196,6 +204,39 @@ test('a manager that answers again is waited for again, also by the first stop a
   expect(told).toEqual(['node1: a']);
   await confirm('node3');
   expect(told).toEqual(['node1: a', 'node1: b']);
+});
+
+test.each([
+  'before',
+  'after',
+])('a manager that is demoted %s a stop begins is not waited for, but its nodes are until they have another', async (when) => {
+  const { change, confirm, held, list, managers, place, told } = world();
+  if (when === 'before') list(m1);
+  change('a', { DesiredState: 'shutdown' });
+  await confirm('node1', 'node2');
+  if (when === 'after') list(m1);
+  place('node3', { Holder: m2 });
+  await confirm();
+  expect(told).toEqual([]);
+  held.set('node3', m1);
+  managers.get(m1)?.noteOpened('node3' as NodeId);
+  place('node3', { Holder: m1 });
+  await confirm();
+  expect(told).toEqual([]);
+  await confirm('node3');
+  expect(told).toEqual(['node1: a']);
+});
+
+test('a manager that holds nodes before it is listed is asked once it is', async () => {
+  const { change, confirm, list, told } = world();
+  list(m1);
+  change('a', { DesiredState: 'shutdown' });
+  await confirm('node1', 'node2');
+  list(m1, m2);
+  await confirm();
+  expect(told).toEqual([]);
+  await confirm('node3');
+  expect(told).toEqual(['node1: a']);
 });
 
 test('a new session hears again of what is to be stopped', async () => {

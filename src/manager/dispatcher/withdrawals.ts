@@ -42,6 +42,7 @@ export class Withdrawals {
   /** Nodes that no manager answers for, and since when. */
   readonly #absent = new Map<NodeId, Instant>();
   readonly #silent: SilentManagers;
+  #managers: ReadonlySet<NodeId> = new Set();
   #group: Group | undefined;
 
   constructor(options: WithdrawalsOptions) {
@@ -49,7 +50,7 @@ export class Withdrawals {
     this.#confirmations = new Confirmations(options);
     this.#silent = new SilentManagers({
       clock: options.clock,
-      isManager: (id) => options.managers().some(({ nodeId }) => nodeId === id),
+      isManager: (id) => this.#managers.has(id),
       // One that lags behind would hold up stops as one that is away does.
       probe: (manager, signal) => this.#ask(manager, { index: options.view.index, networks: [] }, signal),
     });
@@ -59,6 +60,7 @@ export class Withdrawals {
   start(hasSession: (nodeId: NodeId) => boolean): void {
     const { nodeId, view } = this.#options;
     this.clear();
+    this.#managers = this.#listed();
     for (const node of view.list('node')) {
       this.noteNode(undefined, node);
       if (node.Internal.Holder === nodeId && !hasSession(node.ID)) this.noteLost(node.ID);
@@ -104,18 +106,22 @@ export class Withdrawals {
   noteNode(before: Node | undefined, after: Node | undefined): void {
     const id = (after ?? before)?.ID;
     if (id === undefined) return;
-    const Holder = after?.Internal.Holder;
-    const isAbsent = after !== undefined && Holder === undefined && after.Status.State !== 'down';
-    if (!isAbsent) this.#absent.delete(id);
-    else if (!this.#absent.has(id)) this.#absent.set(id, this.#options.clock.now());
-    for (const round of this.#rounds) {
-      if (!isAbsent) round.awaitNodeNoMore(id);
-      if (after === undefined || Holder === before?.Internal.Holder || !round.concerns(after)) continue;
-      if (isAbsent) round.awaitNode(id);
-      // It may have answered before the node came.
-      if (Holder !== undefined) round.ask(Holder);
-    }
+    const hasMoved = after?.Internal.Holder !== before?.Internal.Holder;
+    this.#follow(id, after, hasMoved);
     this.#confirmations.noteNode(id, after);
+  }
+
+  /** The list of managers may be another. Walks all nodes when one came or went: the store may show nodes with one that is none. */
+  noteManagers(): void {
+    const [before, now] = [this.#managers, this.#listed()];
+    const changed = before.symmetricDifference(now);
+    if (changed.size === 0) return;
+    this.#managers = now;
+    for (const node of this.#options.view.list('node')) {
+      const { Holder } = node.Internal;
+      if (Holder !== undefined && changed.has(Holder)) this.#follow(node.ID, node, true);
+    }
+    for (const round of this.#rounds) for (const gone of before.difference(now)) round.awaitManagerNoMore(gone);
   }
 
   /** After the notes of a commit. */
@@ -131,6 +137,26 @@ export class Withdrawals {
     this.#absent.clear();
     this.#silent.clear();
     this.#group = undefined;
+  }
+
+  #listed(): ReadonlySet<NodeId> {
+    return new Set(this.#options.managers().map(({ nodeId }) => nodeId));
+  }
+
+  /** `hasMoved`: another manager answers for the node than before, or none. */
+  #follow(id: NodeId, node: Node | undefined, hasMoved: boolean): void {
+    const Holder = node?.Internal.Holder;
+    const isHeld = Holder !== undefined && this.#managers.has(Holder);
+    const isAbsent = node !== undefined && !isHeld && node.Status.State !== 'down';
+    if (!isAbsent) this.#absent.delete(id);
+    else if (!this.#absent.has(id)) this.#absent.set(id, this.#options.clock.now());
+    for (const round of this.#rounds) {
+      if (!isAbsent) round.awaitNodeNoMore(id);
+      if (node === undefined || !hasMoved || !round.concerns(node)) continue;
+      if (isAbsent) round.awaitNode(id);
+      // It may have answered before the node came.
+      if (isHeld) round.ask(Holder);
+    }
   }
 
   /** In a later microtask: all entries that are applied in this turn make one round. */
@@ -150,7 +176,7 @@ export class Withdrawals {
   }
 
   #settle({ networks, tasks }: Group): void {
-    const { view, clock, managers } = this.#options;
+    const { view, clock } = this.#options;
     const tell = () => {
       for (const [nodeId, ids] of tasks) this.#options.tell(nodeId, ids);
     };
@@ -173,7 +199,7 @@ export class Withdrawals {
       const node = view.get('node', id);
       if (clock.now() < since + ABSENCE_MS && node !== undefined && round.concerns(node)) round.awaitNode(id);
     }
-    for (const { nodeId } of managers()) round.ask(nodeId);
+    for (const manager of this.#managers) round.ask(manager);
     round.endIfKnown();
   }
 }
