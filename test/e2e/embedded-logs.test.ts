@@ -1,9 +1,10 @@
-import { readdirSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { EmbeddedEngine } from '../../src/engine/embedded/index.ts';
 import type { ContainerLogOptions } from '../../src/engine/index.ts';
 import type { ContainerId } from '../../src/model/index.ts';
+import { until } from './harness/command.ts';
 import { type EngineBed, freshName, makeEngineBed, soon } from './harness/embedded.ts';
 
 let bed: EngineBed;
@@ -50,6 +51,39 @@ const texts = async (
   signal?: AbortSignal,
 ): Promise<string[]> => (await read(id, options, signal)).map(({ text }) => text);
 
+/**
+ * A container that counts from 1 000 000 on in bursts, each less than a file of its log. `run` starts it and lets it go from one to
+ * the next: a file is kept if the engine, which is in this process, gets one turn while it fills, and a busy machine promises none.
+ */
+async function counter(bursts: number, linesEach: number, Config: Readonly<Record<string, string>>) {
+  const name = freshName();
+  const gate = join(bed.directories.root, name);
+  mkdirSync(gate);
+  const burst = `from=$((1000000 + (i - 1) * ${linesEach})); seq $from $((from + ${linesEach - 1}))`;
+  const rest = 'touch /gate/done$i; until test -e /gate/go$i; do sleep 0.01; done';
+  const Cmd = ['sh', '-c', `for i in $(seq ${bursts}); do ${burst}; ${rest}; done`];
+  const id = await engine.createContainer(
+    name,
+    {
+      ...{ Image: 'busybox', Cmd },
+      HostConfig: {
+        LogConfig: { Type: 'json-file', Config },
+        Mounts: [{ Type: 'bind', Source: gate, Target: '/gate' }],
+      },
+    },
+    { signal: soon() },
+  );
+  const run = async (): Promise<void> => {
+    await engine.startContainer(id, soon());
+    for (let at = 1; at <= bursts; at++) {
+      await until(`burst ${at} is written`, async () => existsSync(join(gate, `done${at}`)));
+      writeFileSync(join(gate, `go${at}`), '');
+    }
+    await engine.waitContainer(id, 'not-running', soon());
+  };
+  return { id, run };
+}
+
 test('streams, times and the last lines', async () => {
   const id = await ended('for i in 1 2 3 4 5; do echo o$i; sleep 0.01; echo e$i >&2; sleep 0.01; done');
   const all = await read(id);
@@ -89,8 +123,9 @@ test('following ends with the container and misses nothing', async () => {
 });
 
 test('a log that is rotated again and again keeps its newest files, whole and in order', async () => {
-  // 400 000 lines are 17 MB of log: eight files of 2 MB, of which three stay.
-  const id = await ended('seq 1000000 1399999', { 'max-size': '2m', 'max-file': '3' });
+  // 400 000 lines are 21 MB of log: eleven files of 2 MB, of which three stay.
+  const { id, run } = await counter(16, 25_000, { 'max-size': '2m', 'max-file': '3' });
+  await run();
   const numbers = (await texts(id)).map(Number);
   expect(numbers.at(-1)).toBe(1_399_999);
   expect(numbers.every((value, index) => index === 0 || value === (numbers[index - 1] ?? 0) + 1)).toBe(true);
@@ -103,15 +138,10 @@ test('a log that is rotated again and again keeps its newest files, whole and in
 });
 
 test('a follower sees every line across rotations', { timeout: 180_000 }, async () => {
-  const LogConfig = { Type: 'json-file', Config: { 'max-size': '10m', 'max-file': '20' } };
-  const id = await engine.createContainer(
-    freshName(),
-    { Image: 'busybox', Cmd: ['seq', '1000000', '1999999'], HostConfig: { LogConfig } },
-    { signal: soon() },
-  );
+  const { id, run } = await counter(8, 125_000, { 'max-size': '10m', 'max-file': '20' });
   // A million lines take some seconds, and ten times as long where much else runs.
   const following = texts(id, { follow: true }, AbortSignal.timeout(150_000));
-  await engine.startContainer(id, soon());
+  await run();
   const numbers = (await following).map(Number);
   expect(numbers).toHaveLength(1_000_000);
   expect(numbers.every((value, index) => value === 1_000_000 + index)).toBe(true);

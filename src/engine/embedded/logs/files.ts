@@ -43,19 +43,26 @@ export async function numberedFiles(directory: string): Promise<LogFile[]> {
 
 /** The files of a log, oldest first; the last is the one that is written. */
 export async function listLogFiles(directory: string): Promise<LogFile[]> {
-  const files = await numberedFiles(directory);
   const path = join(directory, 'log');
+  // First: all before it have their numbers by then. After them, a rotation in between would leave one out.
   const inode = await inodeOf(path);
+  const files = await numberedFiles(directory);
   if (inode === undefined || files.some((file) => file.inode === inode)) return files;
   return [...files, { path, inode, sequence: undefined }];
 }
 
 /** `undefined` when the file is not there, or not under this name any more. */
-export async function openIfThere(path: string): Promise<FileHandle | undefined> {
+export async function openIfThere({ path, inode }: LogFile): Promise<FileHandle | undefined> {
+  let file: FileHandle | undefined;
+  let isSame = false;
   try {
-    return await open(path, 'r');
+    file = await open(path, 'r');
+    isSame = (await file.stat({ bigint: true })).ino === inode;
+    return isSame ? file : undefined;
   } catch (cause) {
     if (isMissing(cause)) return undefined;
     throw cause;
+  } finally {
+    if (!isSame) await file?.close();
   }
 }

@@ -44,7 +44,8 @@ export class LogKeeper {
     const path = join(this.#directory, `log.${++this.#sequence}`);
     try {
       linkSync(current, path);
-      this.#kept.push({ path, inode });
+      // It may have been replaced since the look: noted as the other, it would get a second number.
+      this.#kept.push({ path, inode: statSync(path, { bigint: true }).ino });
       for (const old of this.#kept.splice(0, Math.max(0, this.#kept.length - this.#maxFiles)))
         rmSync(old.path, { force: true });
     } catch (cause) {

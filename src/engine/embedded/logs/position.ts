@@ -15,7 +15,7 @@ export async function logEnd(directory: string): Promise<LogPosition | undefined
   for (;;) {
     const newest = (await listLogFiles(directory)).at(-1);
     if (newest === undefined) return undefined;
-    const file = await openIfThere(newest.path);
+    const file = await openIfThere(newest);
     // Rotated away since the look: its successor is the newest.
     if (file === undefined) continue;
     try {

@@ -48,54 +48,72 @@ async function* lines(
   signal: AbortSignal,
 ): AsyncGenerator<readonly LogLine[]> {
   const alarm = end === undefined ? new Alarm(source, signal) : undefined;
-  let splitter = new LineSplitter();
-  let position: { file: FileHandle; known: LogFile; offset: { at: number } } | undefined;
+  let reading: Reading | undefined;
   try {
-    for (;;) {
-      if (signal.aborted) return;
+    while (!signal.aborted) {
       // Asked before looking, so that what was written before the end is seen.
       const isLast = end !== undefined || source.hasEnded();
       alarm?.arm();
       const files = await listLogFiles(source.directory);
       // Taken away because it is too old: all that is left is newer.
       if (end !== undefined && !files.some(({ inode }) => inode === end.inode)) return;
-      if (position === undefined) {
-        const first =
-          files.find((file) => file.inode === start?.inode) ?? (start === undefined ? files[0] : files.at(-1));
-        const file = first === undefined ? undefined : await openIfThere(first.path);
-        if (file !== undefined && first !== undefined)
-          position = { file, known: first, offset: { at: first.inode === start?.inode ? start.offset : 0 } };
-      }
-      if (position !== undefined) {
-        const isEnd = position.known.inode === end?.inode;
+      if (reading !== undefined) {
+        // Nothing is written to a file once its successor is there: where the list shows one, this reads to the very end.
+        const isEnd = reading.inode === end?.inode;
         const limit = isEnd ? end.offset : Number.POSITIVE_INFINITY;
-        for await (const bytes of readFrom(position.file, position.offset, limit)) yield splitter.push(bytes);
+        for await (const bytes of readFrom(reading.file, reading.offset, limit)) yield reading.splitter.push(bytes);
         if (isEnd) return;
-        const next = nextFile(files, position.known);
-        if (next !== undefined) {
-          // Nothing is written to a file after its successor is there; what came in between is read first.
-          for await (const bytes of readFrom(position.file, position.offset, limit)) yield splitter.push(bytes);
-          await position.file.close();
-          const file: FileHandle | undefined = await openIfThere(next.path);
-          splitter = new LineSplitter();
-          position = file === undefined ? undefined : { file, known: next, offset: { at: 0 } };
-          continue;
-        }
       }
-      if (isLast) return;
-      await alarm?.wait();
+      const next = reading === undefined ? firstFile(files, start) : nextFile(files, reading);
+      if (next === undefined) {
+        if (isLast) return;
+        await alarm?.wait();
+        continue;
+      }
+      const opened = await beginReading(next, files, reading === undefined ? start : undefined);
+      // Rotated away since the list was made: the next one says what comes now.
+      if (opened === undefined) continue;
+      const before = reading;
+      reading = opened;
+      await before?.file.close();
     }
   } finally {
     alarm?.close();
-    await position?.file.close();
+    await reading?.file.close();
   }
 }
 
-function nextFile(files: readonly LogFile[], known: LogFile): LogFile | undefined {
-  const at = files.findIndex((file) => file.inode === known.inode);
+/** A file that is being read. */
+interface Reading {
+  readonly file: FileHandle;
+  readonly inode: bigint;
+  /** Files with a higher number are newer, whether or not this one ever gets one. */
+  readonly sequence: number;
+  readonly offset: { at: number };
+  readonly splitter: LineSplitter;
+}
+
+async function beginReading(
+  known: LogFile,
+  files: readonly LogFile[],
+  start: LogPosition | undefined,
+): Promise<Reading | undefined> {
+  const file = await openIfThere(known);
+  if (file === undefined) return undefined;
+  const { inode, sequence = files.at(-2)?.sequence ?? 0 } = known;
+  const offset = { at: inode === start?.inode ? start.offset : 0 };
+  return { file, inode, sequence, offset, splitter: new LineSplitter() };
+}
+
+function firstFile(files: readonly LogFile[], start: LogPosition | undefined): LogFile | undefined {
+  return start === undefined ? files[0] : (files.find(({ inode }) => inode === start.inode) ?? files.at(-1));
+}
+
+function nextFile(files: readonly LogFile[], reading: Reading): LogFile | undefined {
+  const at = files.findIndex(({ inode }) => inode === reading.inode);
   if (at >= 0) return files[at + 1];
-  // Ours was taken away because it is too old: go on with the oldest that is left.
-  return files.find((file) => (file.sequence ?? Number.MAX_SAFE_INTEGER) > (known.sequence ?? 0));
+  // Ours was taken away because it is too old, or was never kept: go on with the oldest that is newer.
+  return files.find(({ sequence = Number.POSITIVE_INFINITY }) => sequence > reading.sequence);
 }
 
 function watchIfThere(directory: string, onChange: () => void): FSWatcher | undefined {
@@ -157,7 +175,9 @@ async function findTail(directory: string, count: number, isWanted: Wanted): Pro
   if (newest === undefined) return undefined;
   let missing = count;
   for (const known of files.toReversed()) {
-    const file = await openIfThere(known.path);
+    const file = await openIfThere(known);
+    // Rotated away since the look: the last lines are elsewhere.
+    if (file === undefined && known === newest) return findTail(directory, count, isWanted);
     if (file === undefined) continue;
     try {
       const { size } = await file.stat();
