@@ -423,6 +423,29 @@ describe('raw streams', () => {
     socket.destroy();
   });
 
+  test.each([
+    ['within its refusal', 'HTTP/1.1 409 Conflict\r\nContent-Length: 27\r\n\r\n{"mess', '503'],
+    ['before a terminal has its size', 'HTTP/1.1 101 UPGRADED\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n', '101'],
+  ])('an engine that hangs %s leaves nobody without an answer', async (_when, said, status) => {
+    let lives = true;
+    const options: StubOptions = {
+      newest: '1.41',
+      handle: (call, response) => {
+        if (call.path === '/_ping') return void (lives ? response.end('OK') : response.destroy());
+        lives = false;
+      },
+      upgrade: (_call, socket) => {
+        lives = status === '101';
+        socket.resume().write(said);
+      },
+    };
+    const port = await serve(options, { firstMs: 5, mostMs: 5, timeoutMs: 5_000 });
+    const socket = await open(port, '/v1.50/exec/e/start', '{"Tty":true,"ConsoleSize":[37,123]}');
+    const [head] = await once(socket, 'data');
+    expect(head).toMatch(`HTTP/1.1 ${status} `);
+    socket.resetAndDestroy();
+  });
+
   test('a client that goes away ends the engine’s end', async () => {
     const closed = Promise.withResolvers<void>();
     const port = await serve({

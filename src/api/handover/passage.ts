@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { Duplex, Readable } from 'node:stream';
+import { addAbortSignal, type Duplex, type Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { Refusal, Unavailable } from '../../base/index.ts';
 import {
@@ -8,7 +8,6 @@ import {
   type Probing,
   type RawRequest,
   readWhole,
-  type UpgradeReply,
   versionText,
   whileAlive,
 } from '../../engine/docker/index.ts';
@@ -162,10 +161,13 @@ async function serveUpgrade({ connection, probing }: EngineBelow, passed: Passag
     streamType: await bridgedStreamType(crossing, { path: passed.path, body, signal: until }, connection),
     reply: await connection.upgrade({ method, path, headers, body, signal: until }),
   }));
-  if (reply.kind === 'answered') return answerPlainly(reply, socket);
+  if (reply.kind === 'answered') {
+    const read = (until: AbortSignal) => readWhole(addAbortSignal(until, reply.response), MAX_REFUSAL_BYTES);
+    return answerPlainly(reply.response, await whileAlive(connection, probing, signal, read), socket);
+  }
   try {
     const later = resizeAfterStart(crossing, passed.path, body);
-    if (later !== undefined) await resize(connection, later, signal);
+    if (later !== undefined) await whileAlive(connection, probing, signal, (until) => resize(connection, later, until));
     const sent = { ...answerHeaders(reply.headers), ...(streamType !== undefined && { 'content-type': streamType }) };
     const upgraded = { Connection: 'Upgrade', Upgrade: reply.headers.upgrade ?? 'tcp' };
     socket.write(headText(reply.status, reply.statusText, { ...sent, ...upgraded }));
@@ -178,9 +180,8 @@ async function serveUpgrade({ connection, probing }: EngineBelow, passed: Passag
 }
 
 /** The engine did not take the connection over: a refusal, or a start in the background. */
-async function answerPlainly(reply: Extract<UpgradeReply, { kind: 'answered' }>, socket: Duplex): Promise<void> {
-  const { response } = reply;
-  const body = Buffer.from(await readWhole(response, MAX_REFUSAL_BYTES));
+function answerPlainly(response: IncomingMessage, text: string, socket: Duplex): void {
+  const body = Buffer.from(text);
   const headers = { ...answerHeaders(response.headers), 'content-length': String(body.length), Connection: 'close' };
   socket.write(headText(response.statusCode ?? 500, response.statusMessage ?? '', headers));
   socket.end(body);

@@ -5,7 +5,7 @@ export interface HandedRoute {
   readonly path: string;
   /** Its connection becomes a raw stream when the request asks for that. */
   readonly upgrades?: true;
-  /** Its answer comes bit by bit, may rest for hours and be of any size; so does that of one which `upgrades`. Others answer with a document. */
+  /** Its answer may be of any size, or rest for hours; so does that of one which `upgrades`. Others answer with a document. */
   readonly streams?: true;
 }
 
@@ -17,7 +17,7 @@ export const handedRoutes: readonly HandedRoute[] = [
   { method: 'GET', path: '/containers/{id}/json' },
   { method: 'GET', path: '/containers/{id}/top' },
   { method: 'GET', path: '/containers/{id}/logs', streams: true },
-  { method: 'GET', path: '/containers/{id}/changes' },
+  { method: 'GET', path: '/containers/{id}/changes', streams: true },
   { method: 'GET', path: '/containers/{id}/export', streams: true },
   { method: 'GET', path: '/containers/{id}/stats', streams: true },
   { method: 'POST', path: '/containers/{id}/resize' },
