@@ -1,4 +1,5 @@
-import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { EmbeddedEngine } from '../../src/engine/embedded/index.ts';
@@ -77,7 +78,8 @@ async function counter(bursts: number, linesEach: number, Config: Readonly<Recor
     await engine.startContainer(id, soon());
     for (let at = 1; at <= bursts; at++) {
       await until(`burst ${at} is written`, async () => existsSync(join(gate, `done${at}`)));
-      writeFileSync(join(gate, `go${at}`), '');
+      // In steps, each a turn in which the engine hears of files.
+      await writeFile(join(gate, `go${at}`), '');
     }
     await engine.waitContainer(id, 'not-running', soon());
   };

@@ -1,12 +1,20 @@
 import { type FileHandle, open, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 
-/** A file of a container's log. `sequence` is absent for the current one when it has no second name yet. */
-export interface LogFile {
-  readonly path: string;
+/** Which file of a log it is, under whatever name. The inode alone does not say: that of a file that is gone is given to the next. */
+export interface LogFileId {
   readonly inode: bigint;
-  readonly sequence: number | undefined;
+  /** Of the current one that has no second name yet, the number that it will get; if it is replaced before, its successor gets that. */
+  readonly sequence: number;
 }
+
+/** A file of a container's log. */
+export interface LogFile extends LogFileId {
+  readonly path: string;
+}
+
+export const isSameFile = (one: LogFileId, other: LogFileId): boolean =>
+  one.inode === other.inode && one.sequence === other.sequence;
 
 function isMissing(cause: unknown): boolean {
   return cause instanceof Error && 'code' in cause && cause.code === 'ENOENT';
@@ -38,7 +46,7 @@ export async function numberedFiles(directory: string): Promise<LogFile[]> {
     const inode = await inodeOf(join(directory, name));
     if (inode !== undefined) files.push({ path: join(directory, name), inode, sequence: Number(sequence) });
   }
-  return files.sort((a, b) => (a.sequence ?? 0) - (b.sequence ?? 0));
+  return files.sort((a, b) => a.sequence - b.sequence);
 }
 
 /** The files of a log, oldest first; the last is the one that is written. */
@@ -48,7 +56,7 @@ export async function listLogFiles(directory: string): Promise<LogFile[]> {
   const inode = await inodeOf(path);
   const files = await numberedFiles(directory);
   if (inode === undefined || files.some((file) => file.inode === inode)) return files;
-  return [...files, { path, inode, sequence: undefined }];
+  return [...files, { path, inode, sequence: (files.at(-1)?.sequence ?? 0) + 1 }];
 }
 
 /** `undefined` when the file is not there, or not under this name any more. */

@@ -41,9 +41,10 @@ export class LogKeeper {
     const current = join(this.#directory, 'log');
     const inode = statSync(current, { bigint: true, throwIfNoEntry: false })?.ino;
     if (inode === undefined || this.#kept.at(-1)?.inode === inode) return;
-    const path = join(this.#directory, `log.${++this.#sequence}`);
+    const path = join(this.#directory, `log.${this.#sequence + 1}`);
     try {
       linkSync(current, path);
+      this.#sequence++;
       // It may have been replaced since the look: noted as the other, it would get a second number.
       this.#kept.push({ path, inode: statSync(path, { bigint: true }).ino });
       for (const old of this.#kept.splice(0, Math.max(0, this.#kept.length - this.#maxFiles)))

@@ -23,10 +23,10 @@ test('the end is behind the last whole record of the newest file, however long w
     [`one\n${'x'.repeat(100_000)}`, 4],
   ] as const) {
     writeFileSync(path, content);
-    expect(await logEnd(directory)).toEqual({ inode: inode(), offset });
+    expect(await logEnd(directory)).toEqual({ inode: inode(), sequence: 1, offset });
   }
   writeFileSync(join(directory, 'log.1'), 'older\n');
-  expect(await logEnd(directory)).toEqual({ inode: inode(), offset: 4 });
+  expect(await logEnd(directory)).toEqual({ inode: inode(), sequence: 2, offset: 4 });
 });
 
 test('the last lines: one without an end is one of them, each stream for itself', async () => {

@@ -1,9 +1,8 @@
 import type { FileHandle } from 'node:fs/promises';
-import { listLogFiles, openIfThere } from './files.ts';
+import { type LogFileId, listLogFiles, openIfThere } from './files.ts';
 
-/** A place in a container's log: behind a whole record of the file with this inode. */
-export interface LogPosition {
-  readonly inode: bigint;
+/** A place in a container's log: behind a whole record of one of its files. */
+export interface LogPosition extends LogFileId {
   readonly offset: number;
 }
 
@@ -19,20 +18,20 @@ export async function logEnd(directory: string): Promise<LogPosition | undefined
     // Rotated away since the look: its successor is the newest.
     if (file === undefined) continue;
     try {
-      return await endOf(file);
+      return { inode: newest.inode, sequence: newest.sequence, offset: await endOf(file) };
     } finally {
       await file.close();
     }
   }
 }
 
-async function endOf(file: FileHandle): Promise<LogPosition> {
-  const { size, ino: inode } = await file.stat({ bigint: true });
+async function endOf(file: FileHandle): Promise<number> {
+  const { size } = await file.stat();
   for (let window = WINDOW_BYTES; ; window *= 4) {
-    const from = Math.max(0, Number(size) - window);
-    const buffer = Buffer.alloc(Number(size) - from);
+    const from = Math.max(0, size - window);
+    const buffer = Buffer.alloc(size - from);
     const { bytesRead } = await file.read(buffer, 0, buffer.length, from);
     const end = buffer.subarray(0, bytesRead).lastIndexOf(0x0a);
-    if (end >= 0 || from === 0) return { inode, offset: from + end + 1 };
+    if (end >= 0 || from === 0) return from + end + 1;
   }
 }

@@ -4,7 +4,7 @@ import { Refusal } from '../../../base/index.ts';
 import type { ContainerLogOptions, ContainerLogRecord } from '../../port/container.ts';
 import type { OutputFrame } from '../../port/exec.ts';
 import { parseTimeNs } from '../spec/time.ts';
-import { type LogFile, listLogFiles, openIfThere } from './files.ts';
+import { isSameFile, type LogFile, type LogFileId, listLogFiles, openIfThere } from './files.ts';
 import { asWritten, LineJoiner } from './join.ts';
 import { LineSplitter, type LogLine } from './line.ts';
 import { type LogPosition, logEnd } from './position.ts';
@@ -55,11 +55,9 @@ async function* lines(
       const isLast = end !== undefined || source.hasEnded();
       alarm?.arm();
       const files = await listLogFiles(source.directory);
-      // Taken away because it is too old: all that is left is newer.
-      if (end !== undefined && !files.some(({ inode }) => inode === end.inode)) return;
       if (reading !== undefined) {
         // Nothing is written to a file once its successor is there: where the list shows one, this reads to the very end.
-        const isEnd = reading.inode === end?.inode;
+        const isEnd = end !== undefined && isSameFile(reading, end);
         const limit = isEnd ? end.offset : Number.POSITIVE_INFINITY;
         for await (const bytes of readFrom(reading.file, reading.offset, limit)) yield reading.splitter.push(bytes);
         if (isEnd) return;
@@ -70,7 +68,9 @@ async function* lines(
         await alarm?.wait();
         continue;
       }
-      const opened = await beginReading(next, files, reading === undefined ? start : undefined);
+      // The last that was asked for is gone: all that is left is newer.
+      if (end !== undefined && next.sequence >= end.sequence && !isSameFile(next, end)) return;
+      const opened = await beginReading(next, start);
       // Rotated away since the list was made: the next one says what comes now.
       if (opened === undefined) continue;
       const before = reading;
@@ -84,36 +84,27 @@ async function* lines(
 }
 
 /** A file that is being read. */
-interface Reading {
+interface Reading extends LogFileId {
   readonly file: FileHandle;
-  readonly inode: bigint;
-  /** Files with a higher number are newer, whether or not this one ever gets one. */
-  readonly sequence: number;
   readonly offset: { at: number };
   readonly splitter: LineSplitter;
 }
 
-async function beginReading(
-  known: LogFile,
-  files: readonly LogFile[],
-  start: LogPosition | undefined,
-): Promise<Reading | undefined> {
+async function beginReading(known: LogFile, start: LogPosition | undefined): Promise<Reading | undefined> {
   const file = await openIfThere(known);
   if (file === undefined) return undefined;
-  const { inode, sequence = files.at(-2)?.sequence ?? 0 } = known;
-  const offset = { at: inode === start?.inode ? start.offset : 0 };
-  return { file, inode, sequence, offset, splitter: new LineSplitter() };
+  const offset = { at: start !== undefined && isSameFile(known, start) ? start.offset : 0 };
+  return { ...known, file, offset, splitter: new LineSplitter() };
 }
 
+/** Where that of `start` is gone, the oldest that is newer. */
 function firstFile(files: readonly LogFile[], start: LogPosition | undefined): LogFile | undefined {
-  return start === undefined ? files[0] : (files.find(({ inode }) => inode === start.inode) ?? files.at(-1));
+  return files.find(({ sequence }) => sequence >= (start?.sequence ?? 0));
 }
 
+/** The oldest that is newer, also where ours is gone. Its inode is no other's while it is open. */
 function nextFile(files: readonly LogFile[], reading: Reading): LogFile | undefined {
-  const at = files.findIndex(({ inode }) => inode === reading.inode);
-  if (at >= 0) return files[at + 1];
-  // Ours was taken away because it is too old, or was never kept: go on with the oldest that is newer.
-  return files.find(({ sequence = Number.POSITIVE_INFINITY }) => sequence > reading.sequence);
+  return files.find(({ inode, sequence }) => sequence >= reading.sequence && inode !== reading.inode);
 }
 
 function watchIfThere(directory: string, onChange: () => void): FSWatcher | undefined {
@@ -184,7 +175,7 @@ async function findTail(directory: string, count: number, isWanted: Wanted): Pro
       for (let window = TAIL_WINDOW_BYTES; ; window *= 4) {
         const from = Math.max(0, size - window);
         const ends = await recordEnds(file, { from, to: size, isLast: known === newest }, isWanted);
-        if (ends.length > missing) return { inode: known.inode, offset: ends[ends.length - missing - 1] ?? from };
+        if (ends.length > missing) return { ...known, offset: ends[ends.length - missing - 1] ?? from };
         if (from > 0) continue;
         missing -= ends.length;
         break;
@@ -192,7 +183,7 @@ async function findTail(directory: string, count: number, isWanted: Wanted): Pro
     } finally {
       await file.close();
     }
-    if (missing === 0) return { inode: known.inode, offset: 0 };
+    if (missing === 0) return { ...known, offset: 0 };
   }
   return undefined;
 }

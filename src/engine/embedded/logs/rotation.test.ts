@@ -4,13 +4,16 @@ import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { LogKeeper } from './keeper.ts';
-import { readLog } from './reader.ts';
+import { logEnd } from './position.ts';
+import { readLog, readOutput } from './reader.ts';
 
 let directory: string;
 beforeEach(() => {
   directory = mkdtempSync(join(tmpdir(), 'ruche-logs-'));
 });
 afterEach(() => rmSync(directory, { recursive: true }));
+
+const numberOf = (bytes: Uint8Array | undefined) => Number(new TextDecoder().decode(bytes));
 
 /** A log of one line a file, and who follows it. Its keeper looks only when it is told to. */
 function followed(maxFiles: number) {
@@ -27,10 +30,14 @@ function followed(maxFiles: number) {
   };
   const source = { directory, hasEnded: () => ended.signal.aborted, onEnd };
   const records = readLog(source, { stdout: true, stderr: true, follow: true }, new AbortController().signal);
-  const numberOf = (bytes: Uint8Array | undefined) => Number(new TextDecoder().decode(bytes));
   return {
     keeper,
+    source,
     rotate,
+    write: (line: number) => {
+      rotate(line);
+      keeper.keep();
+    },
     end: () => ended.abort(),
     next: async () => numberOf((await records.next()).value?.bytes),
     rest: () => Array.fromAsync(records, ({ bytes }) => numberOf(bytes)),
@@ -64,15 +71,33 @@ test('one that has read a file which was not kept goes on with the next, not wit
 });
 
 test('one that is slower than files are removed goes on with the oldest that is left', async () => {
-  const { keeper, rotate, end, next, rest } = followed(2);
-  const write = (line: number) => {
-    rotate(line);
-    keeper.keep();
-  };
+  const { write, end, next, rest } = followed(2);
   write(0);
   write(1);
   expect(await next()).toBe(0);
   for (const line of [2, 3, 4]) write(line);
   end();
   expect(await rest()).toEqual([3, 4]);
+});
+
+test('who begins in a file that is removed meanwhile gets all that are left', async () => {
+  const { source, write } = followed(3);
+  write(0);
+  const after = await logEnd(directory);
+  for (const line of [1, 2, 3, 4]) write(line);
+  const frames = readOutput(source, { after, follow: false }, new AbortController().signal);
+  expect(await Array.fromAsync(frames, ({ bytes }) => numberOf(bytes))).toEqual([2, 3, 4]);
+});
+
+// File systems give the inode of a file that is gone to the next.
+test.each([2, 3, 4, 5, 6, 7])('who does not follow gets nothing of %i files that came later', async (later) => {
+  const { source, write } = followed(2);
+  write(0);
+  write(1);
+  const read: number[] = [];
+  const frames = readOutput(source, { after: undefined, follow: false }, new AbortController().signal);
+  for await (const { bytes } of frames) {
+    if (read.push(numberOf(bytes)) === 1) for (let line = 2; line < 2 + later; line++) write(line);
+  }
+  expect(read).toEqual([0]);
 });
