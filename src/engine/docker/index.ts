@@ -37,5 +37,4 @@ export {
 } from './networks/driver.ts';
 export { DriverPlugin } from './networks/plugin.ts';
 export { hangOf } from './outage.ts';
-export type { UpgradeRequest } from './upgrade.ts';
 export { defaultProbing, type Probing, whileAlive } from './while-alive.ts';
