@@ -27,3 +27,25 @@ test('an agent goes to the manager of its node, every other time to another one,
   for (let attempt = 0; attempt < 2; attempt++) await way.connect(signal);
   expect(went).toEqual(['own', 'own']);
 });
+
+// A former manager stayed with another former one, and did not hear of the survivor.
+test('one that is sent elsewhere while it connects does not stay where it arrives', async () => {
+  const events: string[] = [];
+  let target = 'former';
+  const way = new AgentWay({
+    manager: () => undefined,
+    ownAddress: '192.0.2.1',
+    remote: {
+      connect: (until) => {
+        const name = target;
+        return memoryTransport((connection) => connection.onClose(() => events.push(`left ${name}`))).connect(until);
+      },
+    },
+    hasOthers: () => true,
+  });
+  const connecting = way.connect(signal);
+  target = 'survivor';
+  way.goElsewhere('another one has news');
+  (await connecting).close('done');
+  await expect.poll(() => events).toEqual(['left former', 'left survivor']);
+});

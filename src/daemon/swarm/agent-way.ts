@@ -18,24 +18,22 @@ export class AgentWay implements Transport {
   #isOwnNext = true;
   #own: AgentConnection | undefined;
   #last: AgentConnection | undefined;
+  /** Why the agent is to go elsewhere, until it sets out. */
+  #sentAway: string | undefined;
 
   constructor(options: AgentWayOptions) {
     this.#options = options;
   }
 
   async connect(signal: AbortSignal): Promise<AgentConnection> {
-    const { manager, remote, hasOthers, ownAddress: address } = this.#options;
-    const own = manager();
-    const isOwn = own !== undefined && (this.#isOwnNext || !hasOthers());
-    this.#isOwnNext = !isOwn;
-    if (!isOwn) {
-      this.#last = await remote.connect(signal);
-      return this.#last;
+    for (;;) {
+      const connection = await this.#connectNext(signal);
+      if (this.#sentAway === undefined) {
+        this.#last = connection;
+        return connection;
+      }
+      connection.close(this.#sentAway);
     }
-    const transport = memoryTransport((connection) => own.acceptAgent(connection, { address }), inFairTurns);
-    this.#own = await transport.connect(signal);
-    this.#last = this.#own;
-    return this.#own;
   }
 
   /** Ends the session with the own manager, for what a new one begins with. Others end when their connections do. */
@@ -45,9 +43,22 @@ export class AgentWay implements Transport {
     this.#own = undefined;
   }
 
-  /** Ends the session, wherever it is, for one with another manager. */
+  /** Ends the session, wherever it is or is about to be, for one with another manager. */
   goElsewhere(reason: string): void {
     this.#isOwnNext = false;
+    this.#sentAway = reason;
     this.#last?.close(reason);
+  }
+
+  async #connectNext(signal: AbortSignal): Promise<AgentConnection> {
+    this.#sentAway = undefined;
+    const { manager, remote, hasOthers, ownAddress: address } = this.#options;
+    const own = manager();
+    const isOwn = own !== undefined && (this.#isOwnNext || !hasOthers());
+    this.#isOwnNext = !isOwn;
+    if (!isOwn) return await remote.connect(signal);
+    const transport = memoryTransport((connection) => own.acceptAgent(connection, { address }), inFairTurns);
+    this.#own = await transport.connect(signal);
+    return this.#own;
   }
 }

@@ -1,10 +1,11 @@
 import { type Agent, createAgent, type ToldOfCluster } from '../../agent/index.ts';
-import { type Instant, messageOf, Refusal, Unavailable } from '../../base/index.ts';
+import { messageOf, Refusal, Unavailable } from '../../base/index.ts';
 import type { ContainerLogOptions, ContainerLogRecord } from '../../engine/index.ts';
 import type { Manager, NewCertificate } from '../../manager/index.ts';
 import type { NodeId, NodeRole, Task } from '../../model/index.ts';
 import { agentTransport, certificateRenew, type Peers, type RemoteManager } from '../../rpc/index.ts';
 import { AgentWay } from './agent-way.ts';
+import { AskPace } from './ask-pace.ts';
 import { attachmentsOf } from './attachments.ts';
 import { fetchImage, serveImages } from './image-exchange.ts';
 import { KnownManagers, managerAddress } from './known-managers.ts';
@@ -29,9 +30,6 @@ import { withPort } from './with-port.ts';
 /** What the manager that a node is told to return to may take to let it in, ms. */
 const RETURN_TIMEOUT_MS = 15_000;
 
-/** Between two questions to managers for whom this node is none, ms: each costs its agent a session. */
-const ASK_REST_MS = 30_000;
-
 /**
  * A node while it is a member of a swarm: its agent, its connections, and as long as it is a manager that part. What the cluster says of its
  * role and its certificate it follows by itself.
@@ -44,11 +42,11 @@ export class LiveMember {
   readonly #way: AgentWay;
   readonly #renewer: Renewer;
   readonly #roles: RoleFollower;
+  readonly #askPace = new AskPace();
   #member: Member;
   #agent: Agent | undefined;
   /** For the renewer, as the cluster said last. */
   #wanted: Parameters<Renewer['told']> | undefined;
-  #askedAt: Instant = Number.NEGATIVE_INFINITY;
   #onTold: (() => void) | undefined;
   #isRemoved = false;
   #isEnding = false;
@@ -344,9 +342,7 @@ export class LiveMember {
    * reaches the node by its agent, for which the later epoch counts.
    */
   #ask(manager: NodeId): void {
-    const now = this.#options.context.clock.now();
-    if (this.#isEnding || now < this.#askedAt + ASK_REST_MS) return;
-    this.#askedAt = now;
+    if (this.#isEnding || !this.#askPace.take(this.#options.context.clock.now())) return;
     this.#known.prefer(manager);
     this.#way.goElsewhere('another manager takes this node for no manager');
   }
