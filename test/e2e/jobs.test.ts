@@ -1,12 +1,25 @@
 // @module-tag long
+import { mkdtempSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { Cluster } from './harness/cluster.ts';
 import { until } from './harness/command.ts';
+import type { Daemon } from './harness/daemon.ts';
 import { type Bed, makeBed } from './harness/engines.ts';
 
 interface Span {
   readonly StartedAt: string;
   readonly FinishedAt: string;
+}
+
+/** A job that fails when it is stopped, and is not done before `letGo`. By a file from outside: an exec would end with the container. */
+function gatedJob({ directory }: Daemon) {
+  const gate = mkdtempSync(join(directory, 'gate-'));
+  const wait = 'trap "exit 1" TERM; while ! test -f /gate/go; do sleep 0.1; done';
+  return {
+    words: ['--mount', `type=bind,src=${gate},dst=/gate`, 'busybox', 'sh', '-c', wait],
+    letGo: () => writeFileSync(join(gate, 'go'), ''),
+  };
 }
 
 describe('jobs on several nodes', () => {
@@ -50,19 +63,15 @@ describe('jobs on several nodes', () => {
 
   test('what runs on a node that is drained runs elsewhere, and the job comes to its end', async () => {
     const mode = ['--mode', 'replicated-job', '--replicas', '3', '--max-concurrent', '3', '--detach'];
-    const wait = 'trap "exit 1" TERM; while ! test -f /tmp/go; do sleep 0.1; done';
-    await create('moved', ...mode, 'busybox', 'sh', '-c', wait);
+    const job = gatedJob(cluster.node('node1'));
+    await create('moved', ...mode, ...job.words);
     await until('one runs on each node', async () => (await placesOf('moved', 'Running')).length === 3);
     await cluster.docker('node', 'update', '--availability', 'drain', 'node2');
     await until('all run on the others', async () => {
       const places = await placesOf('moved', 'Running');
       return places.length === 3 && !places.includes('node2');
     });
-    for (const name of ['node1', 'node3']) {
-      const daemon = cluster.node(name);
-      const ids = (await daemon.dockerOk(['ps', '-q'])).split('\n').filter(Boolean);
-      for (const id of ids) await daemon.dockerOk(['exec', id, 'touch', '/tmp/go']);
-    }
+    job.letGo();
     await until('it is done', async () => (await placesOf('moved', 'Complete')).length === 3);
     await cluster.docker('service', 'rm', 'moved');
     await cluster.docker('node', 'update', '--availability', 'active', 'node2');
@@ -206,14 +215,19 @@ describe('jobs with the docker CLI', () => {
   });
 
   test('a drained node’s job goes on when the node is back', async () => {
-    await create('moved', '--detach', '--mode', 'global-job', '--restart-delay', '0s', 'busybox', 'sleep', '3');
-    await until('it runs', async () => (await psOf('moved')).some((line) => line.includes('Complete Running')));
+    const job = gatedJob(bed.daemon);
+    await create('moved', '--detach', '--mode', 'global-job', '--restart-delay', '0s', ...job.words);
+    const untilItRuns = () =>
+      expect.poll(() => psOf('moved'), { interval: 250 }).toContainEqual(expect.stringContaining('Complete Running'));
+    await untilItRuns();
     const node = await docker('node', 'ls', '-q');
     await docker('node', 'update', '--availability', 'drain', node);
     await until('it was stopped', async () =>
       (await psOf('moved')).every((line) => line.includes('Shutdown Shutdown')),
     );
     await docker('node', 'update', '--availability', 'active', node);
+    await untilItRuns();
+    job.letGo();
     await until('it is complete', async () => (await psOf('moved')).some((line) => line.includes('Complete Complete')));
     await docker('service', 'rm', 'moved');
   });
