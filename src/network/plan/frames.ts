@@ -19,7 +19,7 @@ export function frameRules({ tasks, remote, published }: KnownNetwork): RuleSet 
         {
           kind: 'map',
           type: 'ifname : verdict',
-          elements: ['"vx0" : accept', ...tasks.map(({ id }) => `"${portOf(id)}" : goto ${chainOf(id)}`)],
+          elements: tasks.map(({ id }) => `"${portOf(id)}" : goto ${chainOf(id)}`),
         },
       ],
       ...(isApart
@@ -31,6 +31,7 @@ export function frameRules({ tasks, remote, published }: KnownNetwork): RuleSet 
         'from_tasks',
         [
           'type filter hook prerouting priority -300;',
+          'iifname "vx0" accept',
           'iifname vmap @tasks',
           // A port of which nothing is known yet.
           `iifname "${PORT_PREFIX}*" drop`,
@@ -62,6 +63,8 @@ function ownAlone({ addresses }: LocalTask): readonly string[] {
   const own6 = addresses.filter((address) => !isIpv4(address)).map(bare);
   return [
     `ether saddr != ${mac} drop`,
+    // Nearly all frames end here.
+    ...(own4 === '' ? [] : [`ip saddr { ${own4} } ip daddr != ${NAME_SERVER} accept`]),
     `ip daddr ${NAME_SERVER} ${QUESTIONS} drop`,
     ...(own4 === '' ? [] : [`ip saddr { ${own4} } accept`, `arp saddr ip { ${own4} } accept`]),
     ...(own6.length === 0 ? [] : ownAlone6([linkLocalOf(mac), ...own6])),

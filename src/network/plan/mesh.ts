@@ -11,6 +11,9 @@ const OTHER_NODE = 0x0100_0000;
 /** In the mark of a connection whose client its task is not to see. */
 const HIDDEN = 0x0200_0000;
 
+/** The last two bytes of the sender's MAC, for the direction in which a connection began. */
+const ZONE_OF_SENDER = 'ct original zone set @ll,80,16';
+
 /**
  * How the sandbox of published ports passes connections on. The node at which a client arrives chooses the task and sends the packets to the
  * task's node, whose own sandbox remembers through whom they came. Answers take the same way back, so that the client's address need not be
@@ -59,15 +62,17 @@ export function meshRules(network: KnownNetwork): readonly RuleSet[] {
         [
           'type filter hook prerouting priority raw;',
           // A client may reach a task from one port through two nodes: by the end of their MACs these are two connections, and one gets another port.
-          'iifname "br0" ct original zone set @ll,80,16',
+          // Not of answers: the kernel would look for each in that zone first, in vain.
+          ...network.subnets.filter(isIpv4).map((subnet) => `ip daddr ${subnet} iifname "br0" ${ZONE_OF_SENDER}`),
         ],
       ],
       [
         'through_whom',
         [
           'type filter hook forward priority filter;',
-          'iifname "gw" accept',
           'ct direction reply meta mark set ct mark accept',
+          'ct state established accept',
+          'iifname "gw" accept',
           'ct mark set ether saddr map @nodes',
           // What another node passes on is marked; all else that comes over the bridge is from a task of this node.
           `oifname "br0" ct mark & ${hex(OTHER_NODE)} == 0 drop`,

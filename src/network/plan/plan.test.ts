@@ -127,14 +127,16 @@ test('a node with a task has a sandbox for its network, and a table of who is wh
         "forwarding 02:42:0a:00:01:04 dev vx0 to 192.0.2.2",
         "neighbour 10.0.1.4 dev vx0 at 02:42:0a:00:01:04",
         "table bridge ruche_networks {
-      map tasks { type ifname : verdict; elements = { "tweb1" : goto from_web1, "vx0" : accept }; }
+      map tasks { type ifname : verdict; elements = { "tweb1" : goto from_web1 }; }
       chain from_tasks {
         type filter hook prerouting priority -300;
+        iifname "vx0" accept
         iifname vmap @tasks
         iifname "t*" drop
       }
       chain from_web1 {
         ether saddr != 02:42:0a:00:01:03 drop
+        ip saddr { 10.0.1.3 } ip daddr != 169.254.255.53 accept
         ip daddr 169.254.255.53 limit rate over 5000/second burst 250 packets drop
         ip saddr { 10.0.1.3 } accept
         arp saddr ip { 10.0.1.3 } accept
