@@ -190,6 +190,14 @@ describe('exec with a terminal', () => {
     expect(await stream.exitCode).toBe(5);
   });
 
+  test('lines end alike whether or not a program puts back the settings that its terminal began with', async () => {
+    const Cmd = ['sh', '-c', 'read go; echo a; stty onlcr; echo b'];
+    const { stream } = await start({ ...attached, Tty: true, Cmd });
+    const collected = collect(stream);
+    await stream.write(Buffer.from('\n'));
+    expect((await collected).stdout).toBe('\r\na\r\nb\r\n');
+  });
+
   test('a terminal has no half-close; its end of input is typed', async () => {
     const { stream } = await start({ ...attached, Tty: true, Cmd: ['cat'] });
     const collected = collect(stream);

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { expect, test } from 'vitest';
-import { mergeOutput } from './output.ts';
+import { mergeOutput, withCarriageReturns } from './output.ts';
 
 test('the output of a process that ended before anybody asked for it is whole', async () => {
   const child = spawn('sh', ['-c', 'echo out; echo err >&2'], { stdio: ['ignore', 'pipe', 'pipe'] });
@@ -16,4 +16,16 @@ test('the output of a process that ended before anybody asked for it is whole', 
   const output = { stdout: '', stderr: '' };
   for await (const { stream, bytes } of frames) output[stream] += Buffer.from(bytes).toString();
   expect(output).toEqual({ stdout: 'out\n', stderr: 'err\n' });
+});
+
+test('each line of a terminal ends with one carriage return, wherever its output is cut', async () => {
+  const written = Buffer.from('\na\r\n\nb\rc\xff\n', 'latin1');
+  for (let cut = 0; cut <= written.length; cut++) {
+    async function* frames() {
+      for (const bytes of [written.subarray(0, cut), Buffer.alloc(0), written.subarray(cut)])
+        yield { stream: 'stdout' as const, bytes };
+    }
+    const told = await Array.fromAsync(withCarriageReturns(frames()), ({ bytes }) => bytes);
+    expect(Buffer.concat(told).toString('latin1')).toBe('\r\na\r\n\r\nb\rc\xff\r\n');
+  }
 });

@@ -70,3 +70,19 @@ async function readHead(
   }
   return { line: undefined, more: text };
 }
+
+const CARRIAGE_RETURN = 0x0d;
+
+/**
+ * Puts a carriage return before each line feed that has none. runc turns that off in a container's terminal while the process runs already,
+ * and a shell may put back what it found there before: lines come with one or without, and a terminal of ours would add a second.
+ */
+export async function* withCarriageReturns(frames: AsyncIterable<OutputFrame>): AsyncGenerator<OutputFrame> {
+  let hasReturned = false;
+  for await (const { stream, bytes } of frames) {
+    const text = Buffer.from(bytes).toString('latin1');
+    const ended = text.replace(hasReturned ? /(?<!^|\r)\n/g : /(?<!\r)\n/g, '\r\n');
+    if (bytes.length > 0) hasReturned = bytes.at(-1) === CARRIAGE_RETURN;
+    yield { stream, bytes: Buffer.from(ended, 'latin1') };
+  }
+}

@@ -6,7 +6,7 @@ import type { ExecStream, OutputFrame } from '../../port/exec.ts';
 import { runCommand, TOOL_ENVIRONMENT } from '../host/command.ts';
 import { identify, killNow, type ProcessIdentity, readIfThere } from '../host/process.ts';
 import { runcMessage } from '../runtime/runc.ts';
-import { mergeOutput, splitFirstLine } from './output.ts';
+import { mergeOutput, splitFirstLine, withCarriageReturns } from './output.ts';
 
 const SIGNAL_BASE = 128;
 const SIGKILL = 9;
@@ -75,7 +75,7 @@ export class ExecSession {
     if (options.tty) {
       const split = splitFirstLine(frames);
       this.#terminal = split.line;
-      this.#output = this.#told(split.rest);
+      this.#output = this.#told(withCarriageReturns(split.rest));
     } else {
       this.#terminal = Promise.resolve(undefined);
       this.#output = this.#told(frames);
@@ -155,7 +155,7 @@ export class ExecSession {
     const { size, runcPath } = this.#options;
     const [rows, columns] = size ?? [0, 0];
     const sizing = rows > 0 && columns > 0 ? ` rows ${rows} cols ${columns}` : '';
-    const line = `stty raw -echo${sizing}; tty; exec ${[runcPath, ...this.#runcArguments()].map(quote).join(' ')}`;
+    const line = `stty raw -echo -onlcr${sizing}; tty; exec ${[runcPath, ...this.#runcArguments()].map(quote).join(' ')}`;
     return spawn('script', ['--quiet', '--return', '--flush', '--command', line, '/dev/null'], {
       // Open also where nothing comes: at its end script(1) types an end of file, which the process would see.
       stdio: ['pipe', 'pipe', 'ignore'],
