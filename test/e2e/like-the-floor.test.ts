@@ -82,7 +82,7 @@ test('where the floor has no filter at all, packets meet these and no more', asy
         "inet prerouting: 1",
       ],
       "sandbox": [
-        "bridge prerouting: 3",
+        "bridge prerouting: 2",
         "inet prerouting: 2",
       ],
       "task": [],

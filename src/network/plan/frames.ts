@@ -19,7 +19,7 @@ export function frameRules({ tasks, remote, published }: KnownNetwork): RuleSet 
         {
           kind: 'map',
           type: 'ifname : verdict',
-          elements: tasks.map(({ id }) => `"${portOf(id)}" : goto ${chainOf(id)}`),
+          elements: ['"vx0" : accept', ...tasks.map(({ id }) => `"${portOf(id)}" : goto ${chainOf(id)}`)],
         },
       ],
       ...(isApart
@@ -31,7 +31,6 @@ export function frameRules({ tasks, remote, published }: KnownNetwork): RuleSet 
         'from_tasks',
         [
           'type filter hook prerouting priority -300;',
-          'iifname "vx0" accept',
           'iifname vmap @tasks',
           // A port of which nothing is known yet.
           `iifname "${PORT_PREFIX}*" drop`,

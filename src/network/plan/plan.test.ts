@@ -127,10 +127,9 @@ test('a node with a task has a sandbox for its network, and a table of who is wh
         "forwarding 02:42:0a:00:01:04 dev vx0 to 192.0.2.2",
         "neighbour 10.0.1.4 dev vx0 at 02:42:0a:00:01:04",
         "table bridge ruche_networks {
-      map tasks { type ifname : verdict; elements = { "tweb1" : goto from_web1 }; }
+      map tasks { type ifname : verdict; elements = { "tweb1" : goto from_web1, "vx0" : accept }; }
       chain from_tasks {
         type filter hook prerouting priority -300;
-        iifname "vx0" accept
         iifname vmap @tasks
         iifname "t*" drop
       }
