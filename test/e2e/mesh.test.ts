@@ -1,11 +1,12 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { NetworkId } from '../../src/model/index.ts';
-import type { KnownNetworks, PublishedPort } from '../../src/network/index.ts';
+import { type KnownNetworks, type PublishedPort, sandboxOf } from '../../src/network/index.ts';
 import { expectAsPlanned } from './harness/as-planned.ts';
 import { run } from './harness/command.ts';
 import { plannedNetwork, plannedNetworks, taskAddresses } from './harness/planned-network.ts';
 import { HOSTS, nodeAddress, OUTSIDER, PlannedNodes } from './harness/planned-nodes.ts';
 
+const INGRESS = 'ingressnetworkofthecluste' as NetworkId;
 const SUBNETS = ['10.78.0.0/24'];
 
 /** Nothing but the network of published ports, with a task of each node in it. */
@@ -26,8 +27,9 @@ function knownOf(host: number, at: PlannedNodes, backends = HOSTS): KnownNetwork
     port({ published: 8081, keepsClient: false }),
     port({ published: 8082, balance: 'source' }),
   ];
-  const id = 'ingressnetworkofthecluste' as NetworkId;
-  return plannedNetworks(at, host, [plannedNetwork(at, host, { id, vxlanId: 4096, subnets: SUBNETS, published })]);
+  return plannedNetworks(at, host, [
+    plannedNetwork(at, host, { id: INGRESS, vxlanId: 4096, subnets: SUBNETS, published }),
+  ]);
 }
 
 const nodes = new PlannedNodes(knownOf);
@@ -100,6 +102,26 @@ test('a client reaches a task through two nodes at once, also from the same port
   ].join('\n');
   const { stdout } = await nodes.outside('bash', '-c', script, nodeAddress(1), nodeAddress(2));
   expect(stdout).toBe(`task3 ${OUTSIDER}\n`.repeat(2));
+  for (const host of HOSTS) await nodes.make(host);
+});
+
+test('a client that comes again from its ports, through another node, is taken at once by a task that still remembers them', async () => {
+  for (const host of HOSTS) await nodes.make(host, knownOf(host, nodes, [3]));
+  // The task ends each connection, and so it is the one to wait. Whether it would take the next one is the toss of a coin for each port.
+  const program = `for (let localPort = 21000; localPort < 21016; localPort++) {
+    const socket = net.connect({ host: process.argv[1], port: 8080, localPort }, () => socket.write('x\\n'));
+    socket.pipe(process.stdout, { end: false });
+  }`;
+  const resets = async () => (await nodes.outside('nstat', '-asz', 'TcpOutRsts')).stdout.split('\n')[1];
+  const before = await resets();
+  for (const host of [1, 2, 1]) {
+    const { stdout } = await nodes.outside(process.execPath, '--no-warnings', '-e', program, nodeAddress(host));
+    expect(stdout).toBe(`task3 ${OUTSIDER}\n`.repeat(16));
+    // As happens to each that was given another port, when its client uses its own again.
+    await nodes.in(sandboxOf(nodes.owner(3), INGRESS), ['conntrack', '-F']);
+  }
+  expect(before).toMatch(/^TcpOutRsts/);
+  expect(await resets()).toBe(before);
   for (const host of HOSTS) await nodes.make(host);
 });
 

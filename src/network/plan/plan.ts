@@ -64,15 +64,12 @@ export function planNode(known: KnownNetworks): NodePlan {
   return plan;
 }
 
-/** The namespaces of tasks, each with the networks in which the task reaches services: not that of published ports. */
+/** The namespaces of tasks, each with its networks. */
 function clientsOf({ networks }: KnownNetworks): ReadonlyMap<string, readonly KnownNetwork[]> {
   const clients = new Map<string, KnownNetwork[]>();
   for (const network of [...networks].sort(byId))
     for (const { namespace } of network.own.length === 0 ? [] : network.tasks)
-      clients.set(namespace, [
-        ...(clients.get(namespace) ?? []),
-        ...(network.published === undefined ? [network] : []),
-      ]);
+      clients.set(namespace, [...(clients.get(namespace) ?? []), network]);
   return clients;
 }
 
