@@ -96,7 +96,7 @@ export class ByHand {
     const [machine, sandbox, inside] = [this.#machine(host), this.#sandbox(host), this.#task(host)];
     const far = other(host);
     await this.#ip(machine, [
-      `link add vx0 netns ${sandbox} mtu 1450 type vxlan id 4099 dstport 4789 local ${underlay(host)} nolearning proxy`,
+      `link add vx0 netns ${sandbox} mtu 1450 type vxlan id 4099 dstport 4789 srcport 49152 49407 local ${underlay(host)} nolearning proxy`,
       `link add uplink type veth peer name gw netns ${sandbox}`,
       'address add 169.254.255.1/30 dev uplink',
       'link set uplink up',

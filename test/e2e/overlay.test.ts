@@ -44,6 +44,15 @@ test('what a node holds is what is planned, and the same again is nothing to do'
   for (const host of HOSTS) await expectAsPlanned(nodes, host);
 });
 
+test('however many connections tasks have, their nodes note a few hundred', async () => {
+  const toEachPort = 'for port in {1000..2999}; do echo x > /dev/udp/$0/$port; done';
+  expect((await nodes.inTask(1, 'bash', '-c', toEachPort, '10.77.1.12')).status).toBe(0);
+  const { stdout } = await nodes.onMachine(2, 'conntrack', '-L', '-p', 'udp', '--orig-src', nodeAddress(1));
+  const noted = stdout.trim().split('\n').length;
+  expect(noted).toBeGreaterThan(200);
+  expect(noted).toBeLessThanOrEqual(256);
+});
+
 test('an internal network has no way out, and none has a way in', async () => {
   expect(await nodes.pings(2, OUTSIDER)).toBe(true);
   // As a neighbour would who knows where the networks are.

@@ -10,6 +10,12 @@ export interface Command {
 }
 
 /**
+ * Each connection between tasks goes between their nodes from one of these ports: enough to spread them over links and
+ * processors. Both machines note each port as a connection of its own; of the usual 28,000 a few busy nodes would fill their tables.
+ */
+const SOURCE_PORTS = '49152 49407';
+
+/**
  * The line that makes a link, given in the namespace in which it is born, whatever it is made in: there a VXLAN device and a tunnel keep their
  * sockets, for there is the way to the other nodes. None for an end that the other one names.
  */
@@ -19,7 +25,11 @@ export function making(link: Link, namespace: string): readonly Command[] {
     case 'bridge':
       return [ip(near)];
     case 'vxlan':
-      return [ip(`${near} id ${link.vxlanId} dstport ${link.port} local ${link.local} nolearning proxy`)];
+      return [
+        ip(
+          `${near} id ${link.vxlanId} dstport ${link.port} srcport ${SOURCE_PORTS} local ${link.local} nolearning proxy`,
+        ),
+      ];
     case 'veth':
       return link.peer === undefined ? [] : [ip(`${near} peer name ${link.peer.name}${inside(link.peer.namespace)}`)];
     case 'wireguard':

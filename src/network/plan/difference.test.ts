@@ -31,7 +31,7 @@ test('everything is made in six stages, balancers last', () => {
         "machine ip: netns add r-net-demo",
       ],
       [
-        "machine ip: link add vx0 netns r-net-demo mtu 1450 type vxlan id 4097 dstport 4789 local 192.0.2.1 nolearning proxy",
+        "machine ip: link add vx0 netns r-net-demo mtu 1450 type vxlan id 4097 dstport 4789 srcport 49152 49407 local 192.0.2.1 nolearning proxy",
         "machine ip: link add tweb1 netns r-net-demo mtu 1450 type veth peer name eth0 netns r-web1",
         "machine ip: link add br0 netns r-net-demo mtu 1450 address 02:42:0a:00:01:02 type bridge",
         "machine ip: link add gw netns r-net-demo mtu 1500 address 02:42:a9:fe:ff:02 type veth peer name ruche.demo",

@@ -57,7 +57,7 @@ test('an encrypted network sends and receives where there is nothing but tunnels
       {
         "namespace": "r-net-tunnels",
         "program": "ip",
-        "text": "link add vx0 netns r-net-demo mtu 1350 type vxlan id 4097 dstport 4789 local :: nolearning proxy
+        "text": "link add vx0 netns r-net-demo mtu 1350 type vxlan id 4097 dstport 4789 srcport 49152 49407 local :: nolearning proxy
     ",
       },
       {
