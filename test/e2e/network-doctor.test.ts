@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { NetworkId } from '../../src/model/index.ts';
-import type { NetworkFinding, PublishedPort } from '../../src/network/index.ts';
+import { examineRuleKinds, type NetworkFinding, type PublishedPort } from '../../src/network/index.ts';
 import { plannedNetwork, plannedNetworks, taskAddresses } from './harness/planned-network.ts';
 import { HOSTS, nodeAddress, PlannedNodes } from './harness/planned-nodes.ts';
 
@@ -107,4 +107,8 @@ test('tells what is amiss elsewhere from what is amiss here', async () => {
   expect(found[other]?.detail).toContain('UDP port 4789 is blocked on the way');
   expect(found.rules?.detail).toContain('there is no table');
   expect(found.names?.detail).toContain('a question of a task is not answered');
+});
+
+test('a kernel that holds networks is found to lack nothing', async () => {
+  expect(await examineRuleKinds()).toMatchObject({ state: 'ok' });
 });

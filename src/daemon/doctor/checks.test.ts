@@ -40,6 +40,6 @@ test('a look that fails is told as such, and costs no other', async () => {
 test('with a Docker Engine what the built-in one needs is not asked for', async () => {
   const findings = await examine({ ...configuration, engine: 'docker', dockerSocket: '/nonexistent.sock' });
   const names = findings.map(({ name }) => name);
-  expect(names).toEqual(['root', 'group', 'flock', 'Docker Engine', 'WireGuard', 'cgroups', 'disk']);
+  expect(names).toEqual(['root', 'group', 'flock', 'Docker Engine', 'WireGuard', 'netfilter', 'cgroups', 'disk']);
   expect(findings[3]).toMatchObject({ state: 'missing', detail: 'no socket at /nonexistent.sock' });
 });

@@ -1,6 +1,7 @@
 import { access, readdir, readFile, statfs } from 'node:fs/promises';
 import { release } from 'node:os';
 import { messageOf } from '../../base/index.ts';
+import { examineRuleKinds } from '../../network/index.ts';
 import type { Configuration } from '../configuration.ts';
 import type { Finding } from './finding.ts';
 import {
@@ -97,6 +98,11 @@ const wireguard: Check = async () => {
   return wireguardFinding(tool !== undefined, `${modules}${loaded ?? ''}`, await firstThere(sbin('wireguard-go')));
 };
 
+const netfilter: Check = async () =>
+  process.getuid?.() === 0
+    ? examineRuleKinds()
+    : { name: 'netfilter', state: 'note', detail: 'not looked at: that takes root' };
+
 const overlay: Check = async () => {
   const modules = await readFile(`/lib/modules/${release()}/modules.dep`, 'utf8').catch(() => '');
   return overlayFinding(await readFile('/proc/filesystems', 'utf8'), modules);
@@ -178,7 +184,7 @@ export function examine(configuration: Configuration): Promise<Finding[]> {
       ? [dockerEngine, wireguard]
       : [...programs.map(program), wireguard, overlay, seccomp, appArmor, inotify];
   return Promise.all(
-    [root, group, program(flock), ...engine, cgroups, disk].map((check) => lookBy(check, configuration)),
+    [root, group, program(flock), ...engine, netfilter, cgroups, disk].map((check) => lookBy(check, configuration)),
   );
 }
 

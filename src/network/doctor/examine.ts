@@ -1,4 +1,3 @@
-import { execFile } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
@@ -9,7 +8,7 @@ import { followProgram } from '../kernel/follow.ts';
 import { tableOf } from '../plan/rules.ts';
 import { NAME_SERVER } from '../plan/uplink.ts';
 import { answersEcho, answersNames, answersTcp } from './echo.ts';
-import { type Run, type SeenNetwork, seenNetworks } from './look.ts';
+import { type Run, runHere, type SeenNetwork, seenNetworks } from './look.ts';
 import { blockedIn, noTracing, tracing } from './trace.ts';
 
 /** One thing that was looked at. `mend`: what puts it right. */
@@ -202,9 +201,3 @@ async function connects(port: number): Promise<boolean> {
     socket.destroy();
   }
 }
-
-const runHere: Run = ([program = '', ...args], input) =>
-  new Promise((resolve, reject) => {
-    const child = execFile(program, args, (error, stdout) => (error === null ? resolve(stdout) : reject(error)));
-    child.stdin?.end(input);
-  });

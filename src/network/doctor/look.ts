@@ -1,8 +1,15 @@
+import { execFile } from 'node:child_process';
 import { LINK_PREFIX } from '../plan/names.ts';
 import { TUNNEL_OVERHEAD, tunnelsOf } from '../plan/tunnels.ts';
 
 /** Runs a program in this process's network namespace and gives what it wrote; rejects when it fails. */
 export type Run = (command: readonly string[], input?: string) => Promise<string>;
+
+export const runHere: Run = ([program = '', ...args], input) =>
+  new Promise((resolve, reject) => {
+    const child = execFile(program, args, (error, stdout) => (error === null ? resolve(stdout) : reject(error)));
+    child.stdin?.end(input);
+  });
 
 /** What a node has of one network, as far as its kernel tells. */
 export interface SeenNetwork {
