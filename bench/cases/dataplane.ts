@@ -1,7 +1,16 @@
 import type { ChildProcess } from 'node:child_process';
 import { ByHand } from '../dataplane/by-hand.ts';
 import { BusyNode } from '../dataplane/change.ts';
-import { type Load, latency, requests, serve, THROUGHPUT_PORT, throughput, untilServed } from '../dataplane/load.ts';
+import {
+  type Load,
+  latency,
+  requests,
+  reusePorts,
+  serve,
+  THROUGHPUT_PORT,
+  throughput,
+  untilServed,
+} from '../dataplane/load.ts';
 import { type FirstAnswers, Newcomer } from '../dataplane/newcomer.ts';
 import { Product } from '../dataplane/product.ts';
 import type { Ways } from '../dataplane/ways.ts';
@@ -59,6 +68,7 @@ async function* measureWays({ only = '', quick, signal, progress }: BenchOptions
   try {
     for (const one of [product, floor]) {
       await one.begin();
+      for (const way of Object.values(one.ways)) await reusePorts(way);
       servers.push(...serve(one.stations.task));
       for (const way of [...Object.values(one.ways), { ...one.ways.overlay, port: THROUGHPUT_PORT }])
         await untilServed(way);

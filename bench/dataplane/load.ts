@@ -37,6 +37,11 @@ export function untilServed({ from, host, port }: Way): Promise<unknown> {
   return until(`${host}:${port} answers`, async () => (await run('nsenter', connect)).status === 0);
 }
 
+/** Has the client of a way use its ports again after a second: else they all wait within seconds, and what is measured is its search for a free one. */
+export async function reusePorts({ from }: Way): Promise<void> {
+  await succeed('nsenter', [`--net=/run/netns/${from}`, 'sysctl', '--write', 'net.ipv4.tcp_tw_reuse=1']);
+}
+
 export interface Load {
   readonly seconds: number;
   readonly connections?: number;
