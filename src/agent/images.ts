@@ -1,5 +1,5 @@
 import { type Cancel, type Clock, type Instant, messageOf, Refusal, Semaphore, Unavailable } from '../base/index.ts';
-import type { Engine, EngineImage } from '../engine/index.ts';
+import { type Engine, type EngineImage, imageIdOf } from '../engine/index.ts';
 import type { PullCredentials } from '../model/index.ts';
 import { withDeadline } from './deadline.ts';
 import type { AgentLog } from './ports.ts';
@@ -245,5 +245,5 @@ async function isInTime(work: Promise<unknown>): Promise<boolean> {
 }
 
 function isImageId(reference: string): boolean {
-  return /^(sha256:)?[0-9a-f]{64}$/.test(reference);
+  return imageIdOf(reference) !== undefined;
 }

@@ -41,6 +41,8 @@ export {
   certificateRenew,
   clusterMethods,
   imageArchive,
+  imageById,
+  imageHeld,
   managerResign,
   type NetworksChange,
   networkAttach,

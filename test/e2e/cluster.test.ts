@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { importImages } from './harness/busybox.ts';
 import { Cluster, type ListedNode } from './harness/cluster.ts';
 import { until } from './harness/command.ts';
 import { untilStopped } from './harness/engines.ts';
@@ -72,6 +73,21 @@ test('who does not know the token, or knows that of another swarm, is not let in
   expect(greeting).toBe('This node joined a swarm as a worker.');
   await cluster.untilStatus('node4', 'Ready');
   expect(await idOf('node4')).not.toBe(down);
+});
+
+test('an image that was made on a worker alone runs on all nodes by its id, and on no other by its name', async () => {
+  const [maker, other] = [cluster.node('node2'), cluster.node('node3')];
+  await importImages(maker, { 'made-there:1': ['LABEL made=there'] });
+  const id = await maker.dockerOk(['image', 'ls', '-q', '--no-trunc', 'made-there:1']);
+  const everywhere = (name: string, image: string) =>
+    cluster.docker('service', 'create', '-q', '--detach', '--name', name, '--mode', 'global', image, ...untilStopped());
+  await everywhere('by-id', id);
+  await cluster.untilPlaces('by-id', (places) => places.length === 4);
+  await everywhere('by-name', 'made-there:1');
+  const errors = () => cluster.docker('service', 'ps', '--no-trunc', '--format', '{{.Node}} {{.Error}}', 'by-name');
+  await expect.poll(errors).toMatch(/node3 "?No such image: made-there:1/);
+  expect(await other.dockerOk(['image', 'inspect', '--format', '{{.RepoTags}}', id])).toBe('[]');
+  await cluster.docker('service', 'rm', 'by-id', 'by-name');
 });
 
 test('an image that was made on the manager alone runs on all nodes', async () => {

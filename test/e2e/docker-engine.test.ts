@@ -1,8 +1,10 @@
 import { Readable } from 'node:stream';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { DockerEngine, EngineConnection, parseEngineAddress } from '../../src/engine/docker/index.ts';
+import { onlyImage } from '../../src/engine/embedded/images/index.ts';
 import { engineSuite } from '../../src/engine/port/suite.ts';
 import { apiCallOk } from './harness/api-call.ts';
+import { importImages } from './harness/busybox.ts';
 import { run, succeed } from './harness/command.ts';
 import { type Dockerd, hasDockerd, startDockerd } from './harness/dockerd.ts';
 
@@ -68,6 +70,17 @@ describe.runIf(hasDockerd)('a Docker Engine, also one that fails', () => {
     const unknown = engine.saveImage('no-such-image:1', signal()).next();
     await expect(unknown).rejects.toMatchObject({ kind: 'notFound' });
     await expect(engine.loadImages(Readable.from([Buffer.from('no archive')]), signal())).rejects.toThrow();
+    await engine.close();
+  });
+
+  test('what is left of its archive when nothing but the id is believed is the same image to it', async () => {
+    const engine = await open(dockerd);
+    await importImages(dockerd, { 'by-id:1': ['LABEL by=id'] });
+    const { id } = (await engine.findImage('by-id:1', signal())) ?? expect.unreachable();
+    const saved = (await Array.fromAsync(engine.saveImage(id, signal()))).map((piece) => Buffer.from(piece));
+    await apiCallOk(dockerd.socket, 'DELETE', `/images/${id}`);
+    await engine.loadImages(await onlyImage(id, () => Readable.from(saved)), signal());
+    expect(await engine.findImage(id, signal())).toMatchObject({ id });
     await engine.close();
   });
 

@@ -9,6 +9,7 @@ import { fetchImage, serveImages, type TaskKeeper } from './image-exchange.ts';
 
 const { signal } = new AbortController();
 const image = 'made-here:1';
+const search = { bring: () => expect.unreachable('workers are not asked for names') };
 
 let cluster: Awaited<ReturnType<typeof tlsCluster>>;
 let warned: string[];
@@ -41,7 +42,7 @@ async function fetch(loadImages?: () => Promise<void>): Promise<{ isHere: boolea
     },
   };
   const peers = cluster.node('m');
-  serveImages(peers, { engine: source, archives: source }, () => manager);
+  serveImages(peers, { engine: source, archives: source, search }, () => manager);
   await cluster.listen('m', peers);
   const log = Object.assign(createLog('silent'), {
     warn: ({ reason }: { readonly reason: string }) => void warned.push(reason),
@@ -50,7 +51,7 @@ async function fetch(loadImages?: () => Promise<void>): Promise<{ isHere: boolea
     saveImage: (name: string) => engine.saveImage(name),
     loadImages: loadImages ?? ((archive: AsyncIterable<Uint8Array>) => engine.loadImages(archive)),
   };
-  const isHere = await fetchImage({ peers: cluster.node('w'), archives, log }, [idOf('m')], image, signal);
+  const isHere = await fetchImage({ peers: cluster.node('w'), archives, log, search }, [idOf('m')], image, signal);
   return { isHere, engine };
 }
 

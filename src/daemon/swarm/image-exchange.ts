@@ -1,37 +1,32 @@
 import { messageOf, Refusal, Semaphore, Unavailable } from '../../base/index.ts';
+import { imageIdOf } from '../../engine/index.ts';
 import type { Manager } from '../../manager/index.ts';
 import type { NodeId } from '../../model/index.ts';
-import { imageArchive, type Peers } from '../../rpc/index.ts';
+import { imageArchive, imageById, imageHeld, type Peers, type Stream } from '../../rpc/index.ts';
 import type { View } from '../../store/index.ts';
 import type { NodeEngine } from '../engines/node-engine.ts';
 import type { Log } from '../log.ts';
+import type { ImageSearch } from './image-search.ts';
 
 /** Archives that go out at the same time: what waits to be sent of each is in memory. */
 const MAX_SENT_AT_ONCE = 8;
 
 type ImageKeeper = Pick<NodeEngine, 'engine' | 'archives'>;
+type Search = Pick<ImageSearch, 'bring'>;
 type TaskView = Pick<View, 'tasksOfNode' | 'template'>;
 export type TaskKeeper = Pick<Manager, 'readBarrier'> & { view(): TaskView };
 
 /**
- * Gives other nodes what no registry has: images that people built or loaded where they talk to the cluster. A worker gets those of its own tasks.
- * `manager` gives nothing on a worker: from those no image is taken, for what is run on one of them could change it, and would run on the
- * others then.
+ * Gives other nodes what no registry has: images that people built or loaded on a machine of the cluster. A worker gets those of its own tasks
+ * from managers, which look among the workers for what they lack. `manager` gives nothing on a worker.
  */
 export function serveImages(
   peers: Peers,
-  { engine, archives }: ImageKeeper,
+  { engine, archives, search }: ImageKeeper & { readonly search: Search },
   manager: () => TaskKeeper | undefined,
 ): void {
   const sending = new Semaphore(MAX_SENT_AT_ONCE);
-  peers.accept(imageArchive, async (stream, { image }, { from: { caller, nodeId } }) => {
-    const own = manager();
-    if (own === undefined) throw new Unavailable('manager-starting');
-    if (caller !== 'manager' && (nodeId === undefined || !(await isNeeded(own, nodeId, image))))
-      throw new Refusal('image-not-assigned', { image });
-    const reading = new AbortController();
-    const { signal } = reading;
-    stream.closed.then((why) => reading.abort(why ?? new Unavailable('stream-ended', { name: imageArchive.name })));
+  const send = async (stream: Stream<Uint8Array, undefined>, image: string, signal: AbortSignal): Promise<void> => {
     const found = await engine.findImage(image, signal);
     if (found === undefined) throw new Refusal('image-unknown', { name: image });
     if (found.repoDigests.length > 0) throw new Refusal('image-from-registry', { image });
@@ -39,7 +34,27 @@ export function serveImages(
       for await (const piece of archives.saveImage(image, signal)) await stream.send(piece);
     });
     stream.end();
+  };
+  peers.accept(imageArchive, async (stream, { image }, { from: { caller, nodeId } }) => {
+    const own = manager();
+    if (own === undefined) throw new Unavailable('manager-starting');
+    if (caller !== 'manager' && (nodeId === undefined || !(await isNeeded(own, nodeId, image))))
+      throw new Refusal('image-not-assigned', { image });
+    const signal = whileOpen(stream);
+    const id = imageIdOf(image);
+    if (id !== undefined && (await engine.findImage(id, signal)) === undefined) await search.bring(id);
+    await send(stream, image, signal);
   });
+  peers.answer(imageHeld, async ({ image }, { signal }) => ({
+    isHeld: (await engine.findImage(image, signal))?.repoDigests.length === 0,
+  }));
+  peers.accept(imageById, (stream, { image }) => send(stream, image, whileOpen(stream)));
+}
+
+function whileOpen(stream: Stream<Uint8Array, undefined>): AbortSignal {
+  const reading = new AbortController();
+  stream.closed.then((why) => reading.abort(why ?? new Unavailable('stream-ended', { name: imageArchive.name })));
+  return reading.signal;
 }
 
 /** The node may have its task from a manager that is ahead of this one. */
@@ -55,9 +70,15 @@ function isAssigned(store: TaskView, nodeId: NodeId, image: string): boolean {
   return false;
 }
 
-/** Brings an image here from the first of these managers that has it; false when none does. */
+interface Fetcher extends Pick<ImageKeeper, 'archives'> {
+  readonly peers: Peers;
+  readonly log: Log;
+  readonly search: Search;
+}
+
+/** Brings an image here from the first of these managers that has or finds it, else from this node's own workers; false when nobody has it. */
 export async function fetchImage(
-  { peers, archives, log }: Pick<ImageKeeper, 'archives'> & { readonly peers: Peers; readonly log: Log },
+  { peers, archives, log, search }: Fetcher,
   managers: readonly NodeId[],
   image: string,
   signal: AbortSignal,
@@ -85,5 +106,16 @@ export async function fetchImage(
       );
     }
   }
-  return false;
+  const id = imageIdOf(image);
+  return id !== undefined && (await unlessAborted(search.bring(id), signal));
+}
+
+/** The search is others' as well, and goes on. */
+function unlessAborted(search: Promise<boolean>, signal: AbortSignal): Promise<boolean> {
+  return new Promise((resolve, reject) => {
+    signal.throwIfAborted();
+    const abort = (): void => reject(signal.reason);
+    signal.addEventListener('abort', abort, { once: true });
+    search.then(resolve, reject).finally(() => signal.removeEventListener('abort', abort));
+  });
 }

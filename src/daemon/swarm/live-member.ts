@@ -8,6 +8,7 @@ import { AgentWay } from './agent-way.ts';
 import { AskPace } from './ask-pace.ts';
 import { attachmentsOf } from './attachments.ts';
 import { fetchImage, serveImages } from './image-exchange.ts';
+import { ImageSearch } from './image-search.ts';
 import { KnownManagers, managerAddress } from './known-managers.ts';
 import type { LiveMemberOptions } from './live-member-options.ts';
 import type { ManagerPart } from './manager-part.ts';
@@ -42,6 +43,7 @@ export class LiveMember {
   readonly #way: AgentWay;
   readonly #renewer: Renewer;
   readonly #roles: RoleFollower;
+  readonly #search: ImageSearch;
   readonly #askPace = new AskPace();
   #member: Member;
   #agent: Agent | undefined;
@@ -93,7 +95,8 @@ export class LiveMember {
       onDismissed: () => this.#wanted && this.#renewer.told(...this.#wanted),
     });
     serveNodes(this.#peers, context, () => this.manager);
-    serveImages(this.#peers, context.node, () => this.manager);
+    this.#search = new ImageSearch({ ...context, ...context.node, peers: this.#peers, workers: () => this.#workers() });
+    serveImages(this.#peers, { ...context.node, search: this.#search }, () => this.manager);
     identity.onChange((isRenewed) => this.#renewed(isRenewed));
     const others = { peers: this.#peers, others: () => this.#known.inTurn(), manager: () => this.#deciding };
     context.node.useAttachments?.(attachmentsOf({ ...context, ...others, nodeId: member.nodeId }));
@@ -124,7 +127,12 @@ export class LiveMember {
           });
         },
         fetchImage: (reference, signal) =>
-          fetchImage({ ...context, ...context.node, peers: live.#peers }, live.#known.inTurn(), reference, signal),
+          fetchImage(
+            { ...context, ...context.node, peers: live.#peers, search: live.#search },
+            live.#known.inTurn(),
+            reference,
+            signal,
+          ),
         onSession,
         onTold: (told) => live.#told(told),
         onRemoved: (reason) => {
@@ -274,6 +282,12 @@ export class LiveMember {
     const closed = this.#part?.closeDoor();
     this.#peers.close('this node is stopping');
     await closed;
+  }
+
+  #workers(): readonly NodeId[] {
+    return [...(this.manager?.view().list('node') ?? [])]
+      .filter(({ Internal }) => Internal.Role === 'worker')
+      .map(({ ID }) => ID);
   }
 
   #knowledge() {

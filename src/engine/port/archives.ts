@@ -5,3 +5,9 @@ export interface ImageArchives {
   /** Resolves when all images of the archive are here, under the names that it gives them. */
   loadImages(archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
 }
+
+/** `sha256:` and its digits, where an image is named by its whole id. */
+export function imageIdOf(reference: string): string | undefined {
+  const digits = /^(?:sha256:)?([0-9a-f]{64})$/.exec(reference)?.[1];
+  return digits && `sha256:${digits}`;
+}

@@ -24,6 +24,8 @@ test('who may call what', () => {
     'raft.snapshot bulk: manager',
     'task.logs bulk: manager',
     'image.archive bulk: worker manager',
+    'image.held control: manager',
+    'image.give bulk: manager',
   ]);
 });
 

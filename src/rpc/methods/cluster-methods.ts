@@ -59,6 +59,21 @@ export const imageArchive: StreamMethod<{ readonly image: string }, undefined, U
   limits: { windowBytes: MIB, messageBytes: MIB, queueBytes: MIB },
 };
 
+/** Whether a worker has an image of this id to give. */
+export const imageHeld: CallMethod<{ readonly image: string }, { readonly isHeld: boolean }> = {
+  kind: 'call',
+  name: 'image.held',
+  callers: ['manager'],
+  lane: 'control',
+  mostOpen: 64,
+  request: imageArchive.request,
+  answer: packed(object({ isHeld: bool })),
+  timeoutMs: 5_000,
+};
+
+/** Its archive, of which the manager believes nothing. */
+export const imageById: typeof imageArchive = { ...imageArchive, name: 'image.give', callers: ['manager'] };
+
 /** A new certificate for the node that asks, in the role that it has now. All PEM. */
 export const certificateRenew: CallMethod<
   { readonly request: string },
@@ -230,4 +245,6 @@ export const clusterMethods: readonly Method[] = [
   raftSnapshot,
   taskLogs,
   imageArchive,
+  imageHeld,
+  imageById,
 ];

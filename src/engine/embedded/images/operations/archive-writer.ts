@@ -66,13 +66,15 @@ function dockerEntry({ config, names, layers }: ArchiveImage): object {
   };
 }
 
-function* file(name: string, bytes: Buffer): Generator<Buffer> {
+/** A whole file of an archive. */
+export function* file(name: string, bytes: Buffer): Generator<Buffer> {
   yield encodeHeader({ ...BARE_HEADER, name, sizeBytes: bytes.length });
   yield bytes;
   yield padding(bytes.length);
 }
 
-function blobName(digest: Digest): string {
+/** Where an archive has what has this digest. */
+export function blobName(digest: Digest): string {
   return `blobs/sha256/${hexOf(digest)}`;
 }
 

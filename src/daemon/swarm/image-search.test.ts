@@ -1,0 +1,76 @@
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { ManualClock } from '../../base/index.ts';
+import { archiveOf, member, membersOf, savedByDocker } from '../../engine/embedded/images/testing/archive.ts';
+import { imageById, imageHeld, nodeRole } from '../../rpc/index.ts';
+import { idOf, tlsCluster } from '../../rpc/testing/tls-cluster.ts';
+import { ImageSearch, MISS_MEMORY_MS, SILENCE_MS } from './image-search.ts';
+
+const { archive, id } = savedByDocker(['made-there:1'], [archiveOf([member('true')])]);
+const forged = savedByDocker(['made-there:1'], [archiveOf([member('false')])]).archive;
+
+let cluster: Awaited<ReturnType<typeof tlsCluster>>;
+let clock: ManualClock;
+let search: ImageSearch;
+let asked: string[];
+let warned: string[];
+/** The names of the files of each archive that came to the engine whole. */
+let loaded: string[][];
+beforeEach(async () => {
+  cluster = await tlsCluster({ m: 'manager', a: 'worker', b: 'worker', c: 'worker' });
+  [clock, asked, warned, loaded] = [new ManualClock(0), [], [], []];
+  const peers = cluster.node('m');
+  peers.answer(nodeRole, () => ({ isManager: false }));
+  await cluster.listen('m', peers);
+  const loadImages = async (given: AsyncIterable<Uint8Array>) => {
+    loaded.push((await membersOf(given as AsyncIterable<Buffer>)).map(({ header }) => header.name));
+  };
+  const log = { info: () => undefined, warn: (facts: object) => void warned.push(JSON.stringify(facts)) };
+  search = new ImageSearch({ peers, archives: { loadImages }, clock, log, workers: () => ['a', 'b', 'c'].map(idOf) });
+});
+afterEach(() => cluster.close());
+
+/** Connects a worker that has these bytes for every id, or says so and sends nothing, or has no image. */
+async function worker(letter: string, has?: Buffer | 'silence'): Promise<void> {
+  const peers = cluster.node(letter);
+  peers.answer(imageHeld, () => {
+    asked.push(letter);
+    return { isHeld: has !== undefined };
+  });
+  peers.accept(imageById, async (stream) => {
+    if (!Buffer.isBuffer(has)) return;
+    await stream.send(has);
+    stream.end();
+  });
+  await peers.call(idOf('m'), nodeRole, undefined);
+}
+
+test('who lies is passed over and named, and those who wait for the same image share one search', async () => {
+  await Promise.all([worker('a'), worker('b', forged), worker('c', archive)]);
+  expect(await Promise.all([search.bring(id), search.bring(id)])).toEqual([true, true]);
+  expect(asked.sort()).toEqual(['a', 'b', 'c']);
+  expect(loaded.map((names) => names.length)).toEqual([3]);
+  expect(warned).toEqual([expect.stringMatching(`${idOf('b')}.*is not in it`)]);
+});
+
+test('who sends nothing is given up', async () => {
+  await Promise.all([worker('a', 'silence'), worker('b', archive)]);
+  const brought = search.bring(id);
+  await expect
+    .poll(
+      () => {
+        if (warned.length === 0) clock.advance(SILENCE_MS / 4);
+        return warned;
+      },
+      { timeout: 20_000 },
+    )
+    .toEqual([expect.stringContaining('took longer')]);
+  expect(await brought).toBe(true);
+});
+
+test('after a search in vain the workers are left alone for a while', async () => {
+  await worker('a');
+  expect([await search.bring(id), await search.bring(id), asked]).toEqual([false, false, ['a']]);
+  await worker('b', archive);
+  clock.advance(MISS_MEMORY_MS);
+  expect(await search.bring(id)).toBe(true);
+});

@@ -1,0 +1,109 @@
+import { type Clock, type Instant, messageOf, Unavailable } from '../../base/index.ts';
+import { onlyImage } from '../../engine/embedded/images/index.ts';
+import type { ImageArchives } from '../../engine/index.ts';
+import type { NodeId } from '../../model/index.ts';
+import { imageById, imageHeld, type Peers } from '../../rpc/index.ts';
+import type { Log } from '../log.ts';
+
+/** Workers that are asked at the same time. */
+const ASKED_AT_ONCE = 64;
+/** An image that nobody had is not looked for again for so long, ms: each task that needs it would have all workers asked. */
+export const MISS_MEMORY_MS = 15_000;
+/** A worker that sends nothing for so long is given up, ms: Docker writes all of an archive to its disk first. */
+export const SILENCE_MS = 300_000;
+/** And one that is not through by then, ms. */
+const LONGEST_MS = 3_600_000;
+
+export interface ImageSearchOptions {
+  readonly peers: Peers;
+  readonly archives: Pick<ImageArchives, 'loadImages'>;
+  readonly clock: Clock;
+  readonly log: Pick<Log, 'info' | 'warn'>;
+  /** All of the cluster, as this node's manager knows them; none where it has no manager. */
+  readonly workers: () => readonly NodeId[];
+}
+
+/**
+ * Brings images to a manager from the workers that are connected to it. By id alone: what runs on a worker could change what a name means there,
+ * and would run on all others then, while an id says what each byte has to be.
+ */
+export class ImageSearch {
+  readonly #options: ImageSearchOptions;
+  readonly #underWay = new Map<string, Promise<boolean>>();
+  readonly #missedAt = new Map<string, Instant>();
+
+  constructor(options: ImageSearchOptions) {
+    this.#options = options;
+  }
+
+  /** Whether the image with this id (`sha256:…`) was brought here. Never rejects, and ends with the connections. Who asks meanwhile shares the search. */
+  bring(id: string): Promise<boolean> {
+    const now = this.#options.clock.now();
+    for (const [missed, at] of this.#missedAt) if (now - at >= MISS_MEMORY_MS) this.#missedAt.delete(missed);
+    if (this.#missedAt.has(id)) return Promise.resolve(false);
+    const search = this.#underWay.get(id) ?? this.#search(id).finally(() => this.#underWay.delete(id));
+    this.#underWay.set(id, search);
+    return search;
+  }
+
+  async #search(image: string): Promise<boolean> {
+    const { peers, clock } = this.#options;
+    const workers = this.#options.workers().filter((worker) => peers.remoteOf(worker) !== undefined);
+    for (let at = 0; at < workers.length; at += ASKED_AT_ONCE) {
+      const asked = workers.slice(at, at + ASKED_AT_ONCE);
+      // One that does not answer, or is too old to, has nothing to give.
+      const answers = await Promise.allSettled(asked.map((worker) => peers.call(worker, imageHeld, { image })));
+      for (const [place, worker] of asked.entries()) {
+        const answer = answers[place];
+        if (answer?.status === 'fulfilled' && answer.value.isHeld && (await this.#bringFrom(worker, image)))
+          return true;
+      }
+    }
+    this.#missedAt.set(image, clock.now());
+    return false;
+  }
+
+  async #bringFrom(worker: NodeId, image: string): Promise<boolean> {
+    const { archives, clock, log } = this.#options;
+    const ending = new AbortController();
+    const { signal } = ending;
+    const cancel = clock.after(LONGEST_MS, () => ending.abort(tooLong(LONGEST_MS)));
+    try {
+      await archives.loadImages(await onlyImage(image, () => this.#archive(worker, image, signal)), signal);
+      log.info({ image, worker }, 'image brought from a worker');
+      return true;
+    } catch (error) {
+      log.warn({ image, worker, reason: messageOf(error) }, 'image not brought from a worker');
+      return false;
+    } finally {
+      cancel();
+      ending.abort(ended());
+    }
+  }
+
+  async *#archive(worker: NodeId, image: string, signal: AbortSignal): AsyncGenerator<Buffer> {
+    const { peers, clock } = this.#options;
+    const stream = await peers.open(worker, imageById, { image }, { signal });
+    const giveUp = (): void => stream.reset(signal.reason ?? ended());
+    signal.addEventListener('abort', giveUp, { once: true });
+    const next = (): Promise<Uint8Array | undefined> =>
+      stream.receive().finally(clock.after(SILENCE_MS, () => stream.reset(tooLong(SILENCE_MS))));
+    try {
+      signal.throwIfAborted();
+      for (let piece = await next(); piece !== undefined; piece = await next())
+        yield Buffer.from(piece.buffer, piece.byteOffset, piece.length);
+      stream.end();
+    } finally {
+      signal.removeEventListener('abort', giveUp);
+      giveUp();
+    }
+  }
+}
+
+function tooLong(timeoutMs: number): Unavailable {
+  return new Unavailable('deadline-passed', { what: 'waiting for the image', timeoutMs });
+}
+
+function ended(): Unavailable {
+  return new Unavailable('stream-ended', { name: imageById.name });
+}
