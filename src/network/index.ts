@@ -8,7 +8,7 @@
 export { DeviceLinks } from './device-links.ts';
 export { answersEcho } from './doctor/echo.ts';
 export { examineNetworks, type NetworkFinding } from './doctor/examine.ts';
-export { examineRuleKinds } from './doctor/rule-kinds.ts';
+export { examineRuleKinds, hasTproxy } from './doctor/rule-kinds.ts';
 export { Firewall } from './firewall/firewall.ts';
 export { NodeKeeper } from './keeper/node-keeper.ts';
 export { followProgram } from './kernel/follow.ts';

@@ -13,6 +13,8 @@ export interface NodeNetworksOptions {
   /** Begins the names of what is made; see `KnownNetworks`. */
   readonly owner: string;
   readonly publishAddresses: readonly string[];
+  /** Of the kernel; asked for each change. */
+  readonly hasTproxy: () => Promise<boolean>;
   readonly namespaces: Pick<NetworkNamespaces, 'make' | 'remove'>;
   readonly kernel: Pick<
     NetworkKernel,

@@ -86,7 +86,7 @@ function setUp(tunnels: readonly OwnTunnel[] = []) {
   const left = async () => ({ alone: new Map(), hostPorts: new Map() });
   const tunnelKeys = { turn: async () => tunnels, tell: () => undefined };
   const shells = { namespaces, kernel, hold, watch, firewall, keeper, reached: () => [] };
-  const own = { owner: 'r', publishAddresses: [] };
+  const own = { owner: 'r', publishAddresses: [], hasTproxy: async () => true };
   const networks = new NodeNetworks({ ...own, ...shells, left, tunnelKeys, clock, log });
   const know = (...facts: readonly NetworkFact[]) =>
     networks.know(new Map(facts.map((fact) => [networkFactKey(fact), fact])), nodeId);

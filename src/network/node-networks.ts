@@ -341,8 +341,10 @@ export class NodeNetworks {
   }
 
   async #apply(known: KnownNetworks): Promise<void> {
-    const { kernel, reached, watch } = this.#options;
-    const plan = planNode({ ...known, reached: reached(), closedLinks: this.#closedLinks });
+    const { hasTproxy, kernel, reached, watch } = this.#options;
+    const isReached = known.networks.some(({ published, tasks }) => published !== undefined && tasks.length > 0);
+    const lacksTproxy = isReached && !(await hasTproxy());
+    const plan = planNode({ ...known, reached: reached(), closedLinks: this.#closedLinks, lacksTproxy });
     if (this.#hasRules(known)) watch.expect(sharedPart(plan, known));
     else watch.close();
     await kernel.make(plan);

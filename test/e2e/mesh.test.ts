@@ -105,10 +105,21 @@ test('a client reaches a task through two nodes at once, also from the same port
   for (const host of HOSTS) await nodes.make(host);
 });
 
-test('a client that comes again from its ports, through another node, is taken at once by a task that still remembers them', async () => {
-  for (const host of HOSTS) await nodes.make(host, knownOf(host, nodes, [3]));
+test.each([
+  { task: 'in no other network', more: [], firstPort: 21_000 },
+  { task: 'in another network too', more: ['10.77.1.0/24'], firstPort: 22_000 },
+])('a client that comes again from its ports, through another node, is taken at once by a task $task', async ({
+  more,
+  firstPort,
+}) => {
+  for (const host of HOSTS) {
+    const { networks } = knownOf(host, nodes, [3]);
+    const other = { id: 'othernetworkofthesetasks0' as NetworkId, vxlanId: 4097, interface: 1, isWayOut: false };
+    const others = more.map((subnet) => plannedNetwork(nodes, host, { ...other, subnets: [subnet] }));
+    await nodes.make(host, plannedNetworks(nodes, host, [...networks, ...others]));
+  }
   // The task ends each connection, and so it is the one to wait. Whether it would take the next one is the toss of a coin for each port.
-  const program = `for (let localPort = 21000; localPort < 21016; localPort++) {
+  const program = `for (let localPort = ${firstPort}; localPort < ${firstPort + 16}; localPort++) {
     const socket = net.connect({ host: process.argv[1], port: 8080, localPort }, () => socket.write('x\\n'));
     socket.pipe(process.stdout, { end: false });
   }`;

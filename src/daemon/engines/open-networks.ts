@@ -4,6 +4,7 @@ import {
   canEncrypt,
   Firewall,
   followProgram,
+  hasTproxy,
   KernelWatch,
   MachineHold,
   machineRanges,
@@ -80,7 +81,12 @@ export function openNetworks({
   const watch = new KernelWatch({ follow: followProgram, run: runOnText, clock, log, onDamage });
   const hold = new MachineHold({ run: runOnText, owner, notePath: join(runDirectory, `${owner}-forwards`) });
   const firewall = new Firewall({ run: runOnText, clock, log });
-  const shells = { namespaces, kernel, hold, watch, firewall, keeper };
+  let tproxy: Promise<boolean> | undefined;
+  const askedOnce = () => {
+    tproxy ??= hasTproxy((command, input = '') => runOnText(command, input));
+    return tproxy;
+  };
+  const shells = { namespaces, kernel, hold, watch, firewall, keeper, hasTproxy: askedOnce };
   const networks = new NodeNetworks({ owner, publishAddresses, ...shells, reached, left, tunnelKeys, clock, log });
   return { networks, kernel, nameServer: NAME_SERVER, run: runOnText, list };
 }

@@ -10,12 +10,17 @@ const refusing =
   };
 
 test('each kind of rule that the kernel refuses is named by its option', async () => {
-  expect(await examineRuleKinds(refusing(/tproxy|jhash/))).toMatchObject({
+  expect(await examineRuleKinds(refusing(/fwd|jhash/))).toMatchObject({
     state: 'missing',
-    detail: 'networks need what this kernel lacks: CONFIG_NFT_HASH, CONFIG_NFT_TPROXY',
+    detail: 'networks need what this kernel lacks: CONFIG_NFT_FWD_NETDEV, CONFIG_NFT_HASH',
   });
+  expect(await examineRuleKinds(refusing(/table/))).toMatchObject({ state: 'missing' });
 });
 
-test('where nft can do nothing at all the kernel is not blamed', async () => {
-  await expect(examineRuleKinds(refusing(/table/))).rejects.toThrow('Could not process rule');
+test('without tproxy nothing is missing', async () => {
+  expect(await examineRuleKinds(refusing(/tproxy/))).toMatchObject({ state: 'note' });
+});
+
+test('where nft does not run the kernel is not blamed', async () => {
+  await expect(examineRuleKinds(refusing(/^/))).rejects.toThrow('Could not process rule');
 });

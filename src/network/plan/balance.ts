@@ -10,31 +10,10 @@ const FAMILIES = [
 
 /**
  * How a task reaches the services of its networks: a connection to the address of a service goes to one of its tasks, chosen in the client's own
- * namespace. Nobody stands in between, and the task sees who asks. In the network of published ports it reaches none, but is reached.
+ * namespace. Nobody stands in between, and the task sees who asks.
  */
 export function clientRules(networks: readonly KnownNetwork[], toNames: readonly string[] = []): RuleSet {
-  const mesh = networks.find(({ published }) => published !== undefined);
-  return balancer(
-    networks.filter((network) => network !== mesh),
-    [
-      ['to_services', ['type nat hook output priority -100;', ...toServices, ...toNames]],
-      ...(mesh === undefined ? [] : [['begun_anew', begunAnew(mesh)] as const]),
-    ],
-  );
-}
-
-/**
- * Ends the TIME_WAIT of a connection when another one begins between the same ports. A client that comes through several nodes, as a balancer in
- * front of the cluster does, counts its sequence numbers and timestamps for each by itself, so that the task would take every other such
- * beginning for a stray of the old connection, and the client try again, up to seconds later. The end of the waiting is all that `tproxy` does
- * for a server that is not transparent.
- */
-function begunAnew({ subnets }: KnownNetwork): readonly string[] {
-  return [
-    // Chains of this type see first packets alone, and only where a rule asks about connections.
-    'type nat hook prerouting priority dstnat;',
-    ...subnets.filter(isIpv4).map((subnet) => `ct state new ip daddr ${subnet} tcp flags syn tproxy ip to ip daddr`),
-  ];
+  return balancer(networks, [['to_services', ['type nat hook output priority -100;', ...toServices, ...toNames]]]);
 }
 
 /**

@@ -11,7 +11,8 @@ export interface Command {
 
 /**
  * Each connection between tasks goes between their nodes from one of these ports: enough to spread them over links and
- * processors. Both machines note each port as a connection of its own; of the usual 28,000 a few busy nodes would fill their tables.
+ * processors. Both machines note each port as a connection of its own; of the usual 28,000 a few busy nodes would fill their tables. A device
+ * that has others keeps them: to make it anew would interrupt its network.
  */
 const SOURCE_PORTS = '49152 49407';
 

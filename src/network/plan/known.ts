@@ -26,6 +26,8 @@ export interface KnownNetworks {
   readonly reached?: readonly string[];
   /** Links between which the machine passed nothing on before it had networks. */
   readonly closedLinks?: readonly string[];
+  /** Of the kernel. */
+  readonly lacksTproxy?: boolean;
 }
 
 export function hasNetworks({ networks, alone, isReady }: KnownNetworks): boolean {

@@ -124,6 +124,24 @@ export function meshRules(network: KnownNetwork): readonly RuleSet[] {
   return [packets, answers];
 }
 
+/**
+ * Adds to the rules of a task in that network: a connection that begins ends the TIME_WAIT of an earlier one between the same ports. A client
+ * that comes through several nodes, as a balancer in front of the cluster does, counts its sequence numbers and timestamps for each by itself,
+ * so that the task would take every other such beginning for a stray of the old connection, and the client try again, up to seconds later. That
+ * is all that `tproxy` does for a server that is not transparent, and one that is gets what was sent to it anyway.
+ * `isTracking`: whether the task notes its connections for the sake of services; then only first packets are looked at.
+ */
+export function withFreshStarts(rules: RuleSet, { subnets }: KnownNetwork, isTracking: boolean): RuleSet {
+  // Behind what a task's own rules do there. Chains that translate are asked only while a rule needs connections.
+  const [hook, first] = isTracking
+    ? ['nat hook prerouting priority 0', 'ct state new ']
+    : ['filter hook prerouting priority 0', ''];
+  const ends = subnets
+    .filter(isIpv4)
+    .map((subnet) => `${first}tcp flags syn / syn,ack ip daddr ${subnet} tproxy ip to ip daddr`);
+  return { ...rules, chains: new Map([...rules.chains, ['fresh_starts', [`type ${hook};`, ...ends]]]) };
+}
+
 function chainOf({ protocol, published }: PublishedPort): string {
   return `port_${protocol}_${published}`;
 }

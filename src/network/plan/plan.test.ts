@@ -311,6 +311,14 @@ test('ports are published at the addresses that were chosen, and at loopback', (
   expect(machine?.join('\n')).toContain(`${where} vmap @host_ports`);
 });
 
+test('a task behind published ports is asked nothing of its kernel that this lacks, and notes no connections for their sake', () => {
+  const known = knownNetworks(demoNetwork({ published: [] }));
+  const rulesOf = (lacksTproxy: boolean) => textsOf(planNode({ ...known, lacksTproxy }))['r-web1']?.at(-1);
+  expect(rulesOf(false)).toContain('tproxy');
+  expect(rulesOf(false)).not.toMatch(/\b(ct|dnat)\b/);
+  expect(rulesOf(true)).toMatch(/^table (?![\s\S]*tproxy)/);
+});
+
 test('a published port of sctp is led as those of tcp and udp are', () => {
   const port = { protocol: 'sctp', published: 9899, target: 99, balance: 'round-robin', keepsClient: true } as const;
   const backends = [['10.0.1.3/24'], ['10.0.1.4/24']];

@@ -4,7 +4,7 @@ import { frameRules } from './frames.ts';
 import type { Item } from './items.ts';
 import { hasNetworks, type KnownNetwork, type KnownNetworks } from './known.ts';
 import { machineRules, restingRules } from './machine-rules.ts';
-import { meshRules } from './mesh.ts';
+import { meshRules, withFreshStarts } from './mesh.ts';
 import { MACHINE, sandboxOf } from './names.ts';
 import type { RuleSet } from './rules.ts';
 import { sandboxItems, taskItems } from './sandbox.ts';
@@ -57,11 +57,23 @@ export function planNode(known: KnownNetworks): NodePlan {
   for (const [namespace, networks] of clientsOf(known)) {
     const toNames = questions.get(namespace) ?? [];
     const key = [...networks.map(({ id }) => id), ...toNames].join();
-    const rules = made.get(key) ?? tableItem(clientRules(networks, toNames));
+    const rules = made.get(key) ?? tableItem(taskRules(networks, toNames, known));
     made.set(key, rules);
     add(namespace, [rules]);
   }
   return plan;
+}
+
+/** In the network of published ports a task reaches no services, but is reached. */
+function taskRules(
+  networks: readonly KnownNetwork[],
+  toNames: readonly string[],
+  { lacksTproxy }: KnownNetworks,
+): RuleSet {
+  const mesh = networks.find(({ published }) => published !== undefined);
+  const others = networks.filter((network) => network !== mesh);
+  const rules = clientRules(others, toNames);
+  return mesh === undefined || lacksTproxy === true ? rules : withFreshStarts(rules, mesh, others.length > 0);
 }
 
 /** The namespaces of tasks, each with its networks. */

@@ -89,7 +89,7 @@ function changeLines(before: RuleSet | undefined, after: RuleSet): readonly stri
   ];
 }
 
-/** Whether only elements and chains without a hook differ: the frame never changes while the machine runs one version. */
+/** Whether only elements and chains without a hook differ. The rest changes with the version, or as a task comes into the network of published ports. */
 function hasSameFrame(before: RuleSet, after: RuleSet): boolean {
   const frame = ({ sets, chains }: RuleSet) =>
     [
