@@ -1,9 +1,10 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ManualClock } from '../../base/index.ts';
 import { archiveOf, member, membersOf, savedByDocker } from '../../engine/embedded/images/testing/archive.ts';
+import type { EngineImage } from '../../engine/index.ts';
 import { imageById, imageHeld, nodeRole } from '../../rpc/index.ts';
 import { idOf, tlsCluster } from '../../rpc/testing/tls-cluster.ts';
-import { ImageSearch, MISS_MEMORY_MS, SILENCE_MS } from './image-search.ts';
+import { ImageSearch, MISS_MEMORY_MS, SHUN_FACTOR, SILENCE_MS } from './image-search.ts';
 
 const { archive, id } = savedByDocker(['made-there:1'], [archiveOf([member('true')])]);
 const forged = savedByDocker(['made-there:1'], [archiveOf([member('false')])]).archive;
@@ -12,12 +13,17 @@ let cluster: Awaited<ReturnType<typeof tlsCluster>>;
 let clock: ManualClock;
 let search: ImageSearch;
 let asked: string[];
+/** The workers that were asked for an archive. */
+let opened: string[];
+let isFound: boolean;
 let warned: string[];
 /** The names of the files of each archive that came to the engine whole. */
 let loaded: string[][];
 beforeEach(async () => {
   cluster = await tlsCluster({ m: 'manager', a: 'worker', b: 'worker', c: 'worker' });
   [clock, asked, warned, loaded] = [new ManualClock(0), [], [], []];
+  [opened, isFound] = [[], true];
+  const engine = { findImage: async () => (isFound ? ({ id } as EngineImage) : undefined) };
   const peers = cluster.node('m');
   peers.answer(nodeRole, () => ({ isManager: false }));
   await cluster.listen('m', peers);
@@ -25,7 +31,14 @@ beforeEach(async () => {
     loaded.push((await membersOf(given as AsyncIterable<Buffer>)).map(({ header }) => header.name));
   };
   const log = { info: () => undefined, warn: (facts: object) => void warned.push(JSON.stringify(facts)) };
-  search = new ImageSearch({ peers, archives: { loadImages }, clock, log, workers: () => ['a', 'b', 'c'].map(idOf) });
+  search = new ImageSearch({
+    peers,
+    engine,
+    archives: { loadImages },
+    clock,
+    log,
+    workers: () => ['a', 'b', 'c'].map(idOf),
+  });
 });
 afterEach(() => cluster.close());
 
@@ -37,6 +50,7 @@ async function worker(letter: string, has?: Buffer | 'silence'): Promise<void> {
     return { isHeld: has !== undefined };
   });
   peers.accept(imageById, async (stream) => {
+    opened.push(letter);
     if (!Buffer.isBuffer(has)) return;
     await stream.send(has);
     stream.end();
@@ -52,19 +66,33 @@ test('who lies is passed over and named, and those who wait for the same image s
   expect(warned).toEqual([expect.stringMatching(`${idOf('b')}.*is not in it`)]);
 });
 
-test('who sends nothing is given up', async () => {
+/** Resolves when a silent worker has been asked for its archive. */
+const untilAwaited = () => expect.poll(() => opened, { timeout: 20_000 }).toContain('a');
+
+test('who sends nothing is given up, and passed over for much longer', async () => {
   await Promise.all([worker('a', 'silence'), worker('b', archive)]);
   const brought = search.bring(id);
-  await expect
-    .poll(
-      () => {
-        if (warned.length === 0) clock.advance(SILENCE_MS / 4);
-        return warned;
-      },
-      { timeout: 20_000 },
-    )
-    .toEqual([expect.stringContaining('took longer')]);
+  await untilAwaited();
+  clock.advance(SILENCE_MS);
   expect(await brought).toBe(true);
+  expect(warned).toEqual([expect.stringContaining(`took longer than ${SILENCE_MS} ms`)]);
+  clock.advance(SILENCE_MS * (SHUN_FACTOR - 1));
+  expect(await search.bring(id)).toBe(true);
+  expect(opened).toEqual(['a', 'b', 'b', 'b', 'b']);
+});
+
+test('a manager that stops waits for no worker', async () => {
+  await Promise.all([worker('a', 'silence'), worker('b', archive)]);
+  const brought = search.bring(id);
+  await untilAwaited();
+  await search.close();
+  expect([await brought, opened]).toEqual([false, ['a']]);
+});
+
+test('what the engine does not know by its id afterwards was not brought', async () => {
+  isFound = false;
+  await worker('a', archive);
+  expect([await search.bring(id), await search.bring(id), loaded.length]).toEqual([false, false, 1]);
 });
 
 test('after a search in vain the workers are left alone for a while', async () => {

@@ -1,6 +1,6 @@
-import { type Clock, type Instant, messageOf, Unavailable } from '../../base/index.ts';
+import { type Clock, type Instant, messageOf, Refusal, Unavailable } from '../../base/index.ts';
 import { onlyImage } from '../../engine/embedded/images/index.ts';
-import type { ImageArchives } from '../../engine/index.ts';
+import type { Engine, ImageArchives } from '../../engine/index.ts';
 import type { NodeId } from '../../model/index.ts';
 import { imageById, imageHeld, type Peers } from '../../rpc/index.ts';
 import type { Log } from '../log.ts';
@@ -12,10 +12,13 @@ export const MISS_MEMORY_MS = 15_000;
 /** A worker that sends nothing for so long is given up, ms: Docker writes all of an archive to its disk first. */
 export const SILENCE_MS = 300_000;
 /** And one that is not through by then, ms. */
-const LONGEST_MS = 3_600_000;
+const LONGEST_MS = 1_800_000;
+/** A worker that gave nothing of use is passed over for so many times as long as it took: a liar has no more than that part of a manager's time. */
+export const SHUN_FACTOR = 50;
 
 export interface ImageSearchOptions {
   readonly peers: Peers;
+  readonly engine: Pick<Engine, 'findImage'>;
   readonly archives: Pick<ImageArchives, 'loadImages'>;
   readonly clock: Clock;
   readonly log: Pick<Log, 'info' | 'warn'>;
@@ -31,25 +34,36 @@ export class ImageSearch {
   readonly #options: ImageSearchOptions;
   readonly #underWay = new Map<string, Promise<boolean>>();
   readonly #missedAt = new Map<string, Instant>();
+  readonly #shunnedUntil = new Map<NodeId, Instant>();
+  readonly #transfers = new Set<AbortController>();
+  #isClosed = false;
 
   constructor(options: ImageSearchOptions) {
     this.#options = options;
   }
 
-  /** Whether the image with this id (`sha256:…`) was brought here. Never rejects, and ends with the connections. Who asks meanwhile shares the search. */
+  /** Whether the image with this id (`sha256:…`) was brought here. Never rejects. Who asks meanwhile shares the search. */
   bring(id: string): Promise<boolean> {
     const now = this.#options.clock.now();
     for (const [missed, at] of this.#missedAt) if (now - at >= MISS_MEMORY_MS) this.#missedAt.delete(missed);
+    for (const [worker, until] of this.#shunnedUntil) if (now >= until) this.#shunnedUntil.delete(worker);
     if (this.#missedAt.has(id)) return Promise.resolve(false);
     const search = this.#underWay.get(id) ?? this.#search(id).finally(() => this.#underWay.delete(id));
     this.#underWay.set(id, search);
     return search;
   }
 
+  /** Gives up what is under way, and resolves when the engine has let go of it. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    for (const transfer of this.#transfers) transfer.abort(ended());
+    await Promise.all(this.#underWay.values());
+  }
+
   async #search(image: string): Promise<boolean> {
     const { peers, clock } = this.#options;
     const workers = this.#options.workers().filter((worker) => peers.remoteOf(worker) !== undefined);
-    for (let at = 0; at < workers.length; at += ASKED_AT_ONCE) {
+    for (let at = 0; at < workers.length && !this.#isClosed; at += ASKED_AT_ONCE) {
       const asked = workers.slice(at, at + ASKED_AT_ONCE);
       // One that does not answer, or is too old to, has nothing to give.
       const answers = await Promise.allSettled(asked.map((worker) => peers.call(worker, imageHeld, { image })));
@@ -64,19 +78,27 @@ export class ImageSearch {
   }
 
   async #bringFrom(worker: NodeId, image: string): Promise<boolean> {
-    const { archives, clock, log } = this.#options;
+    if (this.#isClosed || this.#shunnedUntil.has(worker)) return false;
+    const { archives, clock, engine, log } = this.#options;
+    const beganAt = clock.now();
     const ending = new AbortController();
+    this.#transfers.add(ending);
     const { signal } = ending;
     const cancel = clock.after(LONGEST_MS, () => ending.abort(tooLong(LONGEST_MS)));
     try {
       await archives.loadImages(await onlyImage(image, () => this.#archive(worker, image, signal)), signal);
+      // An engine may have ids of another kind.
+      if ((await engine.findImage(image, signal)) === undefined) throw new Refusal('image-unknown', { name: image });
       log.info({ image, worker }, 'image brought from a worker');
       return true;
     } catch (error) {
-      log.warn({ image, worker, reason: messageOf(error) }, 'image not brought from a worker');
+      const passedOverMs = (clock.now() - beganAt) * SHUN_FACTOR;
+      this.#shunnedUntil.set(worker, Math.max(clock.now() + passedOverMs, this.#shunnedUntil.get(worker) ?? 0));
+      log.warn({ image, worker, reason: messageOf(error), passedOverMs }, 'image not brought from a worker');
       return false;
     } finally {
       cancel();
+      this.#transfers.delete(ending);
       ending.abort(ended());
     }
   }

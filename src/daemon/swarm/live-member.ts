@@ -281,7 +281,7 @@ export class LiveMember {
     this.#options.context.node.useAttachments?.(undefined);
     const closed = this.#part?.closeDoor();
     this.#peers.close('this node is stopping');
-    await closed;
+    await Promise.all([closed, this.#search.close()]);
   }
 
   #workers(): readonly NodeId[] {

@@ -64,3 +64,18 @@ test.each([
   expect(given).not.toContain('manifest.json');
   expect(given.length).toBeLessThanOrEqual(lower.length + upper.length + 2 * 512);
 });
+
+test('no piece is held on to: each may be a crumb of much more', async () => {
+  const archive = holding(config, lower, upper);
+  const [from, to] = [512 + 16, 512 + config.length - 1];
+  async function* spoiledAfterwards(): AsyncGenerator<Buffer> {
+    yield archive.subarray(0, from);
+    const crumbs = Buffer.from(archive.subarray(from, to));
+    yield* inPieces(crumbs, 1);
+    yield archive.subarray(to, to + 1);
+    crumbs.fill(0);
+    yield archive.subarray(to + 1);
+  }
+  const members = await membersOf(await onlyImage(id, spoiledAfterwards));
+  expect(members[2]?.body).toBe(config);
+});

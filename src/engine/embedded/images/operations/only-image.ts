@@ -40,12 +40,17 @@ async function surveyed(id: Digest, archive: AsyncIterable<Buffer>): Promise<Sur
   const files: Seen[] = [];
   let config: Buffer | undefined;
   let leftBytes = DEFAULT_LAYER_LIMITS.maxBytes;
+  // Copied, for a piece of one byte may hold on to kilobytes.
+  const beginning = Buffer.allocUnsafe(MAX_CONFIG_BYTES);
   for await (const pieces of plainFiles(archive)) {
     const measure = new Measure(leftBytes);
-    const kept: Buffer[] = [];
-    for await (const piece of pieces) if (measure.add(piece) <= MAX_CONFIG_BYTES) kept.push(piece);
+    for await (const piece of pieces) {
+      const end = measure.add(piece);
+      if (end <= MAX_CONFIG_BYTES) piece.copy(beginning, end - piece.length);
+    }
     const seen = measure.end();
-    if (seen.digest === id) config = Buffer.concat(kept);
+    if (seen.digest === id && seen.sizeBytes <= MAX_CONFIG_BYTES)
+      config = Buffer.from(beginning.subarray(0, seen.sizeBytes));
     leftBytes -= seen.sizeBytes;
     files.push(seen);
   }
