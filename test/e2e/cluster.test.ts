@@ -63,6 +63,7 @@ test('who does not know the token, or knows that of another swarm, is not let in
   );
   const other = `SWMTKN-1-${'0'.repeat(49)}1-${token.slice(-25)}`;
   expect(await join(other)).toContain('remote CA does not match fingerprint. Expected: 00000');
+  await expect.poll(() => worker.output).toMatch(/"code":"join-other-cluster".*swarm not joined/);
   expect(await join(token, '127.0.0.1:9')).toMatch(/no manager .* at 127.0.0.1:9 .*ECONNREFUSED/);
   expect((await worker.docker(['info', '--format', '{{.Swarm.LocalNodeState}}'])).stdout.trim()).toBe('inactive');
 

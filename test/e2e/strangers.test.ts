@@ -170,7 +170,15 @@ test('who stands between a machine that joins and its manager hears no token', a
   await expect(joinAs('victim', tokens.Worker, `127.0.0.1:${listener.port}`)).rejects.toThrow(
     'no root that this node trusts',
   );
-  expect(heard).toEqual(['{"kind":"askTrust","version":1}']);
+  const victim = await Daemon.start({ engine: 'embedded' });
+  try {
+    const joining = await victim.docker(['swarm', 'join', '--token', tokens.Worker, `127.0.0.1:${listener.port}`]);
+    expect(joining.stderr).toContain('no root that this node trusts');
+    await expect.poll(() => victim.output).toMatch(/no root that this node trusts.*swarm not joined/);
+  } finally {
+    await victim.dispose();
+  }
+  expect(heard).toEqual(Array(2).fill('{"kind":"askTrust","version":1}'));
   between.close('the test is over');
   await listener.close();
 });

@@ -1,4 +1,5 @@
 import type { Place, ResolvedInit, ResolvedJoin } from '../../api/index.ts';
+import { Refusal } from '../../base/index.ts';
 import {
   certificateFacts,
   createJoinToken,
@@ -140,7 +141,12 @@ export async function joinedMember(
     ...(advertise === undefined ? {} : { address: advertise.host }),
     ...(problem === undefined ? {} : { listenProblem: problem }),
   } as const;
-  const joined = await joinCluster({ clock, transport, address: remote, message }, signal);
+  const joined = await joinCluster({ clock, transport, address: remote, message }, signal).catch((error: unknown) => {
+    // Of a token of another swarm, or somebody in between, no manager hears.
+    if (error instanceof Refusal)
+      context.log.warn({ address: remote, code: error.code, reason: error.message }, 'swarm not joined');
+    throw error;
+  });
   const { nodeId, address, managers, certificate, rootCertificates } = joined;
   // In its own time: the node is in.
   void warnOfNarrowWay({ manager: splitAddress(remote).host, own: dataPathHost ?? address }, context.log);

@@ -36,7 +36,7 @@ test('reports of all agents share one proposal and are acknowledged when it is c
 });
 
 test('a report of another node, of a task that is gone or not assigned yet, or of an earlier state changes nothing and is acknowledged', async () => {
-  const { store, join } = setUp(onNode1);
+  const { store, join, log } = setUp(onNode1);
   const agent = await join('node1');
   const before = store.index;
   agent.send({
@@ -54,6 +54,9 @@ test('a report of another node, of a task that is gone or not assigned yet, or o
   await settle();
   expect(agent.take()).toEqual(['ack 1']);
   expect([...store.list('task')].every(({ Internal }) => Internal.Revision <= before)).toBe(true);
+  expect(log.events.filter((event) => event.includes('refused'))).toEqual([
+    'warn status refused: the task is of another node',
+  ]);
 });
 
 test('reports that can not be written wait for the disk, unacknowledged', async () => {

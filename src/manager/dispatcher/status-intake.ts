@@ -51,6 +51,7 @@ interface Report {
 export class StatusIntake {
   readonly #options: StatusIntakeOptions;
   readonly #waitingOf = new Map<Session, number>();
+  readonly #toldOf = new WeakSet<Session>();
   #batches: StatusBatch[] = [];
   #isWriting = false;
   #isStopped = false;
@@ -123,7 +124,10 @@ export class StatusIntake {
     const transactions: Transaction[] = [];
     for (const report of reports) {
       const transaction = transactionFor(view, report, now);
-      if (transaction === undefined) continue;
+      if (transaction === undefined) {
+        this.#tellIfForeign(report);
+        continue;
+      }
       tried.push(report);
       transactions.push(transaction);
     }
@@ -136,6 +140,15 @@ export class StatusIntake {
       this.#dropEnded();
     }
     return tried.filter((report, at) => this.#isToRetry(results[at], report));
+  }
+
+  /** Once a session. */
+  #tellIfForeign({ taskId, session }: Report): void {
+    const { view, log } = this.#options;
+    const owner = view.get('task', taskId)?.NodeID;
+    if (owner === undefined || owner === session.nodeId || this.#toldOf.has(session)) return;
+    this.#toldOf.add(session);
+    log.warn({ nodeId: session.nodeId, taskId, owner }, 'status refused: the task is of another node');
   }
 
   #isToRetry(result: PromiseSettledResult<Outcome> | undefined, { taskId }: Report): boolean {
