@@ -111,4 +111,10 @@ test('managers that are killed and cut off lose no acknowledged write and show n
   console.log(story);
   expect(registers.history.violations(), story).toEqual([]);
   expect(await containers(), story).toEqual(before);
+
+  await Promise.all(swarm.hosts.map((host) => swarm.kill(host)));
+  await swarm.start(...swarm.hosts);
+  await registers.readAll();
+  expect(registers.history.violations(), `${story}; then all killed at once`).toEqual([]);
+  expect(await containers(), story).toEqual(before);
 }, 900_000);

@@ -89,8 +89,8 @@ export class LabSwarm {
     for (const pid of pids) process.kill(pid, 'SIGKILL');
   }
 
-  async start(host: string): Promise<void> {
-    await labOk(['start', '--lab', this.lab.name, host]);
+  async start(...hosts: readonly string[]): Promise<void> {
+    await labOk(['start', '--lab', this.lab.name, ...hosts]);
   }
 
   /** All daemons, each when the one before is back. */
