@@ -77,7 +77,7 @@ describe.runIf(hasDockerd)('networks of the swarm on a Docker Engine, beside a n
 
   test('a port of the node alone leads to its own task there, also after a restart of the daemon', async () => {
     const node = cluster.node('node2');
-    const task = async () => (await node.dockerOk(['ps', '-q', '--filter', 'name=web'])).trim();
+    const task = async () => (await node.dockerOk(['ps', '-q', '--filter', 'name=web[.]'])).trim();
     const ask = () => askedFrom(cluster.wire, '198.51.100.2', '8090');
     expect(await ask()).toMatch(new RegExp(`^${await task()}\n.*198\\.51\\.100\\.100:`, 's'));
     expect(await docker('service', 'ps', '--format', '{{.Ports}}', 'web')).toContain('*:8090->80/tcp');

@@ -158,7 +158,7 @@ describe.each(engineKinds)('the docker CLI on the %s engine', (engine) => {
     await docker('service', 'create', '--name', 'deaf', '--stop-grace-period', '1s', 'busybox', ...ignoring);
     const startedAt = performance.now();
     await docker('service', 'rm', 'deaf');
-    await until('it is gone', async () => (await docker('ps', '-aq', '--filter', 'name=deaf')) === '');
+    await until('it is gone', async () => (await docker('ps', '-aq', '--filter', 'name=deaf[.]')) === '');
     expect(performance.now() - startedAt).toBeGreaterThan(900);
   });
 

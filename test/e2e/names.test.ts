@@ -107,7 +107,7 @@ test(
 test('a question on a connection is answered there; a container has the name of its host', async () => {
   const asker = await namespaceOf('asker');
   expect(await askByStream(asker, NAME_SERVER, 'web')).toBe('10.215.0.2');
-  const container = await daemon.dockerOk(['ps', '-q', '--filter', 'name=web']);
+  const container = await daemon.dockerOk(['ps', '-q', '--filter', 'name=web[.]']);
   const task = await askByStream(asker, NAME_SERVER, 'tasks.web');
   expect(task).toMatch(/^10\.215\.0\.\d+$/);
   expect(await askByStream(asker, NAME_SERVER, container)).toBe(task);

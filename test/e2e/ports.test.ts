@@ -194,7 +194,7 @@ test('a task in a macvlan network is on the wire of its node, at an address that
   );
   await daemon.dockerOk(['network', 'create', '--config-only', ...range, 'lan-config']);
   await untilRunning(daemon, 'lan');
-  const container = await daemon.dockerOk(['ps', '-q', '--filter', 'name=lan']);
+  const container = await daemon.dockerOk(['ps', '-q', '--filter', 'name=lan[.]']);
   const own = await daemon.dockerOk(['exec', container, 'ip', '-o', '-4', 'address', 'show', 'eth0']);
   const address = /inet (198\.51\.100\.(?:19[2-9]|20[0-7]))\/24/.exec(own)?.[1];
   expect(await ask('outside', `${address}/80`)).toBe(`lan ${OUTSIDER}`);
@@ -255,7 +255,7 @@ test('it answers beside other firewalls, unless the chain of those who run the m
   const nft = (text: string) => onMachine(['nft', '-f', '-'], text);
   await nft(otherFirewalls);
   await untilAsked('outside', `${HOST}/8074`, `web ${OUTSIDER}`);
-  const task = await daemon.dockerOk(['ps', '-q', '-f', 'name=web']);
+  const task = await daemon.dockerOk(['ps', '-q', '-f', 'name=web[.]']);
   const connect = ['exec', task, 'nc', '-w1', '169.254.255.53', '53', '-e', 'true'];
   await until('its task reaches the name server', async () => (await daemon.docker(connect)).status === 0);
   await nft('add rule inet ruche-user ruche-user meta l4proto tcp ct original proto-dst 8074 reject');
