@@ -34,22 +34,23 @@ function vitest(name: string, config: string, more: readonly string[] = []): Ste
   return { name, command: ['node_modules/.bin/vitest', 'run', '--config', config, ...reporters, ...more], report };
 }
 
+/** Whole clusters on virtual time: enough to reach every fault and rare branch. */
+const SEEDS = '200';
+/** The same with managers that also lose each other; such a seed takes twice as long, or longer. */
+const CLUSTER_SEEDS = playsAll ? '200' : '60';
+
 /** With one thread, for each compiles everything for itself; and all processors are busy, so that V8 gets none for garbage. */
 function simulation(name: string, ...what: readonly string[]): Step {
   const program = [process.execPath, '--single-threaded-gc', '--enable-source-maps', 'tools/sim.ts'];
   return { name, command: [...program, '--no-shrink', '--threads', '1', ...what] };
 }
 
-/** Enough to reach every fault and rare branch. */
-const ALL_SEEDS = ['--seeds', '200', '--require-coverage'];
-
-/** Whole clusters on virtual time. Those that have not begun, the longest first. */
-const simulations = [
-  simulation('sim of managers', ...ALL_SEEDS, '--managers', '3'),
-  // All that these must reach, those of three managers must as well: here each mix of faults meets a log of one member twice.
-  simulation('sim', ...(playsAll ? ALL_SEEDS : ['--seeds', '20'])),
-  simulation('self-test', '--self-test'),
+const plans: readonly Step[] = [
+  simulation('sim', '--seeds', SEEDS, '--require-coverage'),
+  simulation('sim of managers', '--seeds', CLUSTER_SEEDS, '--managers', '3', '--require-coverage'),
 ];
+/** Those that have not begun, the longest first. */
+const simulations = [...(playsAll ? plans.toReversed() : plans), simulation('self-test', '--self-test')];
 
 const checks: Step[] = [
   { name: 'types', command: ['node_modules/.bin/tsc', '-p', '.'] },
