@@ -16,18 +16,20 @@ let asked: string[];
 /** The workers that were asked for an archive. */
 let opened: string[];
 let isFound: boolean;
+let onLoad: () => void;
 let warned: string[];
 /** The names of the files of each archive that came to the engine whole. */
 let loaded: string[][];
 beforeEach(async () => {
   cluster = await tlsCluster({ m: 'manager', a: 'worker', b: 'worker', c: 'worker' });
   [clock, asked, warned, loaded] = [new ManualClock(0), [], [], []];
-  [opened, isFound] = [[], true];
+  [opened, isFound, onLoad] = [[], true, () => undefined];
   const engine = { findImage: async () => (isFound ? ({ id } as EngineImage) : undefined) };
   const peers = cluster.node('m');
   peers.answer(nodeRole, () => ({ isManager: false }));
   await cluster.listen('m', peers);
   const loadImages = async (given: AsyncIterable<Uint8Array>) => {
+    onLoad();
     loaded.push((await membersOf(given as AsyncIterable<Buffer>)).map(({ header }) => header.name));
   };
   const log = { info: () => undefined, warn: (facts: object) => void warned.push(JSON.stringify(facts)) };
@@ -79,6 +81,21 @@ test('who sends nothing is given up, and passed over for much longer', async () 
   clock.advance(SILENCE_MS * (SHUN_FACTOR - 1));
   expect(await search.bring(id)).toBe(true);
   expect(opened).toEqual(['a', 'b', 'b', 'b', 'b']);
+});
+
+test('a transfer that breaks is tried again with the next search, and ever more seldom while it keeps breaking', async () => {
+  await worker('a', archive);
+  onLoad = () => {
+    clock.advance(60_000);
+    throw new Error('no space left on device');
+  };
+  for (const waitMs of [MISS_MEMORY_MS, 60_000, 180_000]) {
+    expect(await search.bring(id)).toBe(false);
+    clock.advance(waitMs);
+  }
+  expect(warned.map((facts) => JSON.parse(facts).passedOverMs)).toEqual([0, 60_000, 180_000]);
+  onLoad = () => undefined;
+  expect(await search.bring(id)).toBe(true);
 });
 
 test('a manager that stops waits for no worker', async () => {

@@ -13,8 +13,12 @@ export const MISS_MEMORY_MS = 15_000;
 export const SILENCE_MS = 300_000;
 /** And one that is not through by then, ms. */
 const LONGEST_MS = 1_800_000;
-/** A worker that gave nothing of use is passed over for so many times as long as it took: a liar has no more than that part of a manager's time. */
+/**
+ * A worker that lied or fell silent is passed over for so many times as long as it took: it has no more than that part of a manager's time. Other
+ * failures, a lost connection or a full disk here, come to the same when they are repeated: the first costs nothing, then it doubles.
+ */
 export const SHUN_FACTOR = 50;
+const WORKERS_FAULTS: readonly string[] = ['image-archive-invalid', 'deadline-passed'];
 
 export interface ImageSearchOptions {
   readonly peers: Peers;
@@ -35,6 +39,8 @@ export class ImageSearch {
   readonly #underWay = new Map<string, Promise<boolean>>();
   readonly #missedAt = new Map<string, Instant>();
   readonly #shunnedUntil = new Map<NodeId, Instant>();
+  /** In a row. */
+  readonly #failures = new Map<NodeId, number>();
   readonly #transfers = new Set<AbortController>();
   #isClosed = false;
 
@@ -89,11 +95,11 @@ export class ImageSearch {
       await archives.loadImages(await onlyImage(image, () => this.#archive(worker, image, signal)), signal);
       // An engine may have ids of another kind.
       if ((await engine.findImage(image, signal)) === undefined) throw new Refusal('image-unknown', { name: image });
+      this.#failures.delete(worker);
       log.info({ image, worker }, 'image brought from a worker');
       return true;
     } catch (error) {
-      const passedOverMs = (clock.now() - beganAt) * SHUN_FACTOR;
-      this.#shunnedUntil.set(worker, Math.max(clock.now() + passedOverMs, this.#shunnedUntil.get(worker) ?? 0));
+      const passedOverMs = this.#shun(worker, error, clock.now() - beganAt);
       log.warn({ image, worker, reason: messageOf(error), passedOverMs }, 'image not brought from a worker');
       return false;
     } finally {
@@ -101,6 +107,17 @@ export class ImageSearch {
       this.#transfers.delete(ending);
       ending.abort(ended());
     }
+  }
+
+  /** Gives for how long, ms. */
+  #shun(worker: NodeId, error: unknown, tookMs: number): number {
+    const before = this.#failures.get(worker) ?? 0;
+    this.#failures.set(worker, before + 1);
+    const isItsFault = error instanceof Refusal && WORKERS_FAULTS.includes(error.code);
+    const forMs = tookMs * (isItsFault ? SHUN_FACTOR : Math.min(SHUN_FACTOR, 2 ** before - 1));
+    const until = this.#options.clock.now() + forMs;
+    if (forMs > 0) this.#shunnedUntil.set(worker, Math.max(until, this.#shunnedUntil.get(worker) ?? until));
+    return forMs;
   }
 
   async *#archive(worker: NodeId, image: string, signal: AbortSignal): AsyncGenerator<Buffer> {
