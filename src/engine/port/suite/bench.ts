@@ -82,7 +82,11 @@ const programs: Readonly<Record<SuiteProgram, Partial<ContainerCreate>>> = {
   becomesHealthy: checked(`${COUNT}; test $n -ge 3`, { Retries: 5 }),
   becomesUnhealthy: checked(`${COUNT}; test $n -le 4`, { Retries: 2 }),
   hangsInCheck: checked('sleep 86400', { Retries: 1, Timeout: 300_000_000 }),
-  eatsMemory: { Cmd: shell('tail /dev/zero'), HostConfig: { Memory: 16_777_216, MemorySwap: 16_777_216 } },
+  // Its first process outlives the kill: dockerd 20.10 hears of the kill and of the end by two ways, and forgets a kill that comes second.
+  eatsMemory: {
+    Cmd: shell('tail /dev/zero; status=$?; sleep 2; exit $status'),
+    HostConfig: { Memory: 16_777_216, MemorySwap: 16_777_216 },
+  },
 };
 
 export interface CreateWish {
