@@ -4,16 +4,13 @@ import { SeededRandom } from '../../src/base/index.ts';
 import { until } from './harness/command.ts';
 import type { Daemon } from './harness/daemon.ts';
 import { type Bed, type EngineKind, makeBed } from './harness/engines.ts';
-import { LONG } from './harness/long.ts';
 import { startService, untilRunning } from './harness/services.ts';
 
-/** How often on which engine: most where the engine dies with the daemon. One takes a second of a processor, or more. */
-const RUNS: ReadonlyArray<{ readonly engine: EngineKind; readonly kills: number; readonly tags: string[] }> = [
-  { engine: 'embedded', kills: 28, tags: [] },
-  { engine: 'docker', kills: 12, tags: [] },
-  { engine: 'embedded', kills: Number(process.env.KILLS ?? 180), tags: [LONG.name] },
-  { engine: 'docker', kills: Number(process.env.KILLS ?? 20), tags: [LONG.name] },
-];
+/** Two hundred together, most of them where the engine dies with the daemon. One takes nearly a second of a processor. */
+const KILLS: Readonly<Record<EngineKind, number>> = {
+  embedded: Number(process.env.KILLS ?? 180),
+  docker: Number(process.env.KILLS ?? 20),
+};
 /** After one kill of so many, one more meets the start: the log is being read and cut, containers are being found again. */
 const IN_START_EVERY = 8;
 const WRITERS = 4;
@@ -33,10 +30,7 @@ interface Acknowledged {
   sent: number;
 }
 
-for (const { engine, kills, tags } of RUNS)
-  describe(`kill -9 of the daemon, ${kills} times, on the ${engine} engine`, { tags }, () => testKills(engine, kills));
-
-function testKills(engine: EngineKind, kills: number): void {
+describe.each<EngineKind>(['embedded', 'docker'])('kill -9 of the daemon on the %s engine', (engine) => {
   let bed: Bed;
   beforeAll(async () => {
     bed = await makeBed(engine);
@@ -54,8 +48,8 @@ function testKills(engine: EngineKind, kills: number): void {
     const removed = new Set<string>();
     let endings = 0;
     let startMs = 0;
-    for (let kill = 0; kill < kills; kill++) {
-      if (kill >= (endings * kills) / ENDINGS) await createEnding(daemon, endings++, random);
+    for (let kill = 0; kill < KILLS[engine]; kill++) {
+      if (kill >= (endings * KILLS[engine]) / ENDINGS) await createEnding(daemon, endings++, random);
       await killUnderLoad(daemon, acknowledged, { kill }, async (written) => {
         // So that there is something to lose, also on a busy machine.
         await written;
@@ -78,14 +72,14 @@ function testKills(engine: EngineKind, kills: number): void {
         removed.add(id);
       }
     }
-    expect(acknowledged.length + removed.size).toBeGreaterThanOrEqual(kills);
+    expect(acknowledged.length + removed.size).toBeGreaterThanOrEqual(KILLS[engine]);
     await untilRunning(daemon, 'steady', 2);
     const name = 'label=com.docker.swarm.service.name=steady';
     const now = await daemon.dockerOk(['ps', '-q', '--no-trunc', '--filter', name]);
     expect(now.split('\n').sort()).toEqual(steady.split('\n').sort());
     for (let i = 0; i < endings; i++) await verifyEnding(daemon, i);
   }, 1_800_000);
-}
+});
 
 /** Clients call until `moment` resolves, which is given the first answer to a write. */
 async function killUnderLoad(
