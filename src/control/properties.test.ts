@@ -98,6 +98,21 @@ test.each([
           ],
           125,
         ],
+        // One that waits is removed, which is not committed, and other slots are given up in its stead.
+        [
+          [
+            { deed: { kind: 'scale', to: 1 }, thenSeconds: 0 },
+            { deed: { kind: 'drain', node: 0 }, thenSeconds: 0 },
+            { deed: { kind: 'image', version: 2, parallelism: 0, startFirst: true }, thenSeconds: 0 },
+            { deed: { kind: 'drain', node: 2 }, thenSeconds: 7 },
+            { deed: { kind: 'scale', to: 1 }, thenSeconds: 1 },
+            { deed: { kind: 'scale', to: 7 }, thenSeconds: 0.3 },
+            { deed: { kind: 'image', version: 1, parallelism: 3, startFirst: false }, thenSeconds: 7 },
+            { deed: { kind: 'conflicts', oneIn: 3 }, thenSeconds: 7 },
+            { deed: { kind: 'scale', to: 3 }, thenSeconds: 7 },
+          ],
+          994,
+        ],
         // What ended is not replaced, for that can't be written, and has to make way for a roll-out all the same.
         [
           [
@@ -136,6 +151,21 @@ test('a global service comes to one task of its spec on each node, whatever happ
         events: world.events,
       });
     }),
-    { numRuns: 150 },
+    {
+      numRuns: 150,
+      // A new task ends on a paused node before its hand-over, which is active again before the roll-out is over.
+      examples: [
+        [
+          [
+            { deed: { kind: 'unwritable', count: 1 }, thenSeconds: 0 },
+            { deed: { kind: 'unwritable', count: 3 }, thenSeconds: 0 },
+            { deed: { kind: 'image', version: 2, parallelism: 0, startFirst: true }, thenSeconds: 7 },
+            { deed: { kind: 'pause', node: 2 }, thenSeconds: 0 },
+            { deed: { kind: 'end', task: 5, exitCode: 0 }, thenSeconds: 0 },
+          ],
+          2,
+        ],
+      ],
+    },
   );
 });

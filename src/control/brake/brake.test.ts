@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { NodeId } from '../../model/index.ts';
+import { acceptSwarmSpec, type NodeId } from '../../model/index.ts';
 import { globalWeb, web } from '../testing/specs.ts';
 import { World } from '../testing/world.ts';
 
@@ -34,6 +34,24 @@ test('of more than a third that vanish together nothing is replaced for half a m
   expect(world.view.cluster()?.Internal.Brake).toMatchObject({ Lost: 4, Of: 9 });
   world.run(10);
   expect(world.running(service).filter(({ NodeID }) => NodeID === undefined || !lost.includes(NodeID))).toHaveLength(9);
+});
+
+test.each([0, 5, 120])('the settings of the swarm say for how long: %i s', (seconds) => {
+  const world = new World();
+  world.changeSettings({ Labels: { 'ruche.brake.hold': `${seconds}s` } });
+  const { lost, lose } = vanishing(9, 4, world);
+  for (const id of lost) lose(id);
+  world.run(Math.max(0, seconds - 1));
+  if (seconds > 0) expect(world.transcript()).toEqual([]);
+  world.run(2);
+  expect(world.transcript().filter((line) => line.includes('created'))).toHaveLength(4);
+});
+
+test.each([
+  [{ 'ruche.brake.hold': 'a while' }, 'ruche.brake.hold'],
+  [{ 'ruche.break.hold': '5s' }, 'ruche.break.hold'],
+])('settings with the labels %j are refused', (Labels, named) => {
+  expect(() => acceptSwarmSpec({ Name: 'default', Labels })).toThrow(named);
 });
 
 test('nodes that are back in time run on what they had', () => {

@@ -64,7 +64,7 @@ test.each([
   ['global', globalJob(), 20],
 ])('what a %s job completed on a node that was down is not repeated', (_mode, spec, downFor) => {
   const { world, ID } = worldOf(spec, 1, { endsAfterMs: 60_000 });
-  world.setHistoryLimit(1);
+  world.changeSettings({ Orchestration: { TaskHistoryRetentionLimit: 1 } });
   const task = world.placed(ID);
   world.loseNode(task.NodeID);
   world.run(downFor);

@@ -55,6 +55,17 @@ test('a task that knows the reason is no news; one that was not told, or whose t
   expect(group.add(put('task0', 'no room'), false, 0)).toBe(true);
 });
 
+test('who was passed over for an end that was not committed comes back, though it knows the reason', () => {
+  const { group, view, tasks, put, told } = waiting(2);
+  group.blocked = blocked;
+  told('no room');
+  tasks.delete('task0');
+  expect(group.first(view, nowhere, 1)?.ID).toBe('task1');
+  expect(group.add(put('task0', 'no room'), true, 2)).toBe(true);
+  group.take();
+  expect(group.first(view, nowhere, 2)?.ID).toBe('task0');
+});
+
 test('who is gone or placed is passed over when its turn comes', () => {
   const { group, view, tasks, put } = waiting(3);
   group.add(put('task2'), true, 0);

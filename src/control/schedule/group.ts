@@ -47,6 +47,8 @@ export class Group {
   /** The first that was not told the reason. */
   #untold = 0;
   #reason: string | undefined;
+  /** Those that were told a reason and still stand here: one that was passed over may come back, if its end is not committed. */
+  #told: Set<TaskId> | undefined;
 
   constructor(request: Request, order = 0, only?: TaskId) {
     this.request = request;
@@ -69,8 +71,8 @@ export class Group {
    * was.
    */
   add(task: Task, mayWait: boolean, news: number): boolean {
-    if (mayWait && this.blocked !== undefined && this.#reason !== undefined && task.Status.Err === this.#reason)
-      return false;
+    const knowsWhy = this.blocked !== undefined && task.Status.Err === this.#reason;
+    if (mayWait && knowsWhy && this.#told?.has(task.ID) === true) return false;
     if (mayWait) this.#hasDoubles = true;
     if (this.#tasks.length > 0) {
       this.#tasks.push(task);
@@ -87,7 +89,7 @@ export class Group {
    * there is no news the view is not asked: a look-up among a million tasks is what placing one costs most.
    */
   first(view: View, isPlaced: (id: TaskId) => boolean, news: number): Task | undefined {
-    for (; this.#next < this.#tasks.length; this.#next++) {
+    for (; this.#next < this.#tasks.length; this.#pass()) {
       const waiting = this.#tasks[this.#next];
       const isAsItCame = this.#asOf === news && typeof waiting === 'object';
       const task = isAsItCame ? waiting : this.#current(view, this.#next);
@@ -98,7 +100,7 @@ export class Group {
 
   /** The first task has a node. */
   take(): void {
-    this.#next++;
+    this.#pass();
     if (this.#next < MAX_TAKEN || this.#next * 2 < this.#tasks.length) return;
     this.#tasks = this.#tasks.slice(this.#next);
     this.#untold = Math.max(0, this.#untold - this.#next);
@@ -112,8 +114,17 @@ export class Group {
     this.#untold = Math.max(this.#untold, this.#next);
     while (this.#untold < this.#tasks.length) {
       const task = this.#current(view, this.#untold++);
-      if (task !== undefined) yield task;
+      if (task === undefined) continue;
+      this.#told ??= new Set();
+      this.#told.add(task.ID);
+      yield task;
     }
+  }
+
+  #pass(): void {
+    const first = this.#tasks[this.#next++];
+    // Who was told was looked up.
+    if (typeof first === 'string') this.#told?.delete(first);
   }
 
   #current(view: View, at: number): Task | undefined {

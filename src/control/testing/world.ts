@@ -12,6 +12,7 @@ import {
   type Service,
   type ServiceId,
   type ServiceSpec,
+  type SwarmSpec,
   type Task,
   timestamp,
   withNextRun,
@@ -136,10 +137,10 @@ export class World {
     this.setState(id, 'down');
   }
 
-  setHistoryLimit(TaskHistoryRetentionLimit: number): void {
+  changeSettings(settings: SwarmSpec): void {
     const cluster = this.store.cluster();
     assert(cluster !== undefined, 'a world has a cluster');
-    const object = { ...cluster, Spec: { ...cluster.Spec, Orchestration: { TaskHistoryRetentionLimit } } };
+    const object = { ...cluster, Spec: { ...cluster.Spec, ...settings } };
     this.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'cluster', object }] }]);
   }
 

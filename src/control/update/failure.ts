@@ -46,6 +46,8 @@ export function takeFailures(view: View, service: Service, rollout: Rollout): Ta
     const since = runningSince(task);
     if (since !== undefined && task.Internal.AppliedAt - since > monitorMs) return false;
     if (!isOnTrial(view, service, task)) return false;
+    // The ratio is one of slots, and a node that was paused may get a second task.
+    if (tasksOfPlace(view, service.ID, placeOf(task)).some(({ ID }) => known.has(ID))) return false;
     known.add(task.ID);
     return true;
   });

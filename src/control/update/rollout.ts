@@ -1,6 +1,6 @@
 import { isTerminal, type Service, type Task, updateDeadlineMs } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { mayRunGlobal, resultOf } from '../restart/index.ts';
+import { isResult, mayRunGlobal, resultOf } from '../restart/index.ts';
 import {
   isDirty,
   isLeaving,
@@ -8,6 +8,7 @@ import {
   isOfSpec,
   newestOf,
   parseSlotKey,
+  placeOf,
   type SlotKey,
   slotKey,
   slotKeyOf,
@@ -147,7 +148,8 @@ export class Rollout {
       if (made === undefined || !this.pace.isOf(key, made.ID)) this.unwatched.add(key);
       this.#news.add(key);
     } else if (clean === 0 && occupants.length > 0) {
-      const isNext = !wasTried(made, service) && mayReplace(view, service, key);
+      const isDue = !wasTried(made, service) || isRestartOwed(view, service, tasks.filter(isClean));
+      const isNext = isDue && mayReplace(view, service, key);
       (isNext ? this.waiting : this.behind).add(key);
     }
   }
@@ -162,6 +164,15 @@ function wasTried(made: Task | undefined, service: Service): boolean {
   const hasEnded = isTerminal(made.Status.State) && made.Status.State !== 'shutdown';
   if (!isLive(made) && !hasEnded) return false;
   return isOfSpec(service, made) || (isLive(made) && !isTerminal(made.Status.State));
+}
+
+/**
+ * Whether the last of a node's `clean` tasks would have been followed by another, had the node not been paused. With the old task still there
+ * the node does not look empty when it is active again, so it is the roll-out that has to make one.
+ */
+function isRestartOwed(view: View, service: Service, clean: readonly Task[]): boolean {
+  const last = newestOf(clean);
+  return last !== undefined && placeOf(last).kind === 'node' && !isLive(last) && !isResult(view, service, last);
 }
 
 function mayReplace(view: View, service: Service, key: SlotKey): boolean {

@@ -139,6 +139,51 @@ test('start-first: an old task of a global service that fails beside its new one
   expect(world.running(ID)).toHaveLength(1);
 });
 
+test('start-first: a new task that failed while its node was paused is made again when the node is active, also during the roll-out', () => {
+  const world = new World();
+  world.addNodes(2);
+  const { ID } = world.createService(globalWeb());
+  world.run(10);
+  world.agents.behave('web:2', { endsAfterMs: 0, exitCode: 1 });
+  const config = { Order: 'start-first', FailureAction: 'continue', Parallelism: 1, Delay: seconds(30) } as const;
+  world.updateService(ID, toImageWith('web:2', config));
+  world.settle();
+  const node = world.live(ID).find((task) => task.Internal.ByUpdate)?.NodeID ?? ('' as never);
+  world.setAvailability(node, 'pause');
+  world.run(10);
+  expect(world.live(ID)).toHaveLength(2);
+  world.agents.behave('web:2', {});
+  world.setAvailability(node, 'active');
+  expect(world.service(ID).UpdateStatus?.State).toBe('updating');
+  world.run(120);
+  const { Internal, UpdateStatus } = world.service(ID);
+  expect(UpdateStatus?.State).toBe('completed');
+  expect(world.live(ID).map((task) => task.Internal.SpecVersion)).toEqual([Internal.SpecVersion, Internal.SpecVersion]);
+});
+
+test('start-first: when that one fails as well, its node counts once against the ratio', () => {
+  const world = new World();
+  world.addNodes(2);
+  const { ID } = world.createService(globalWeb());
+  world.run(10);
+  world.agents.behave('web:2', { endsAfterMs: 0, exitCode: 1 });
+  const config = { Order: 'start-first', MaxFailureRatio: 0.5, Parallelism: 1, Delay: seconds(30) } as const;
+  world.updateService(ID, toImageWith('web:2', config));
+  world.settle();
+  const node = world.live(ID).find((task) => task.Internal.ByUpdate)?.NodeID ?? ('' as never);
+  const made = () => world.tasks(ID).filter((task) => task.Internal.ByUpdate && task.NodeID === node);
+  world.setAvailability(node, 'pause');
+  world.run(10);
+  world.agents.behave('web:2', {});
+  world.run(25);
+  world.agents.behave('web:2', { endsAfterMs: 0, exitCode: 1 });
+  world.setAvailability(node, 'active');
+  world.run(30);
+  expect(made().map(({ Status }) => Status.State)).toEqual(['failed', 'failed']);
+  expect(world.service(ID).Internal.Rollout?.Failed).toHaveLength(1);
+  expect(world.service(ID).UpdateStatus?.State).not.toBe('paused');
+});
+
 // Found by the simulator, seed 39 with three managers.
 test('start-first: a new task that was given up before it ran, its node being away for a moment, is made again', () => {
   const world = new World();

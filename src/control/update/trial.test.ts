@@ -45,7 +45,7 @@ test.each(
   Object.entries(losses).flatMap(([how, lose]) => [5, 1].map((limit) => [how, limit, lose] as const)),
 )('a new task whose node is %s before it runs is judged by its replacement, with a history of %i', (_how, limit, lose) => {
   const { world, ID } = running(1);
-  world.setHistoryLimit(limit);
+  world.changeSettings({ Orchestration: { TaskHistoryRetentionLimit: limit } });
   world.agents.behave('bad', { missing: true, prepareMs: 20_000 });
   world.updateService(ID, toImageWith('bad', { Parallelism: 1, FailureAction: 'rollback' }));
   world.run(2);
@@ -56,7 +56,7 @@ test.each(
 
 test('history that a roll-out needed goes when it is over', () => {
   const { world, ID } = running(1);
-  world.setHistoryLimit(1);
+  world.changeSettings({ Orchestration: { TaskHistoryRetentionLimit: 1 } });
   world.agents.behave('slow', { prepareMs: 20_000 });
   world.updateService(ID, toImageWith('slow', { Parallelism: 1, Monitor: seconds(30) }));
   world.run(2);
@@ -85,7 +85,7 @@ test('a new task is watched for the monitor period also while it is about to lea
 
 test('a slot is tried once, however short its history', () => {
   const { world, ID } = running(1, { TaskTemplate: { RestartPolicy: { Condition: 'none' } } });
-  world.setHistoryLimit(1);
+  world.changeSettings({ Orchestration: { TaskHistoryRetentionLimit: 1 } });
   world.agents.behave('bad', { missing: true });
   world.transcript();
   world.updateService(ID, toImageWith('bad', { Parallelism: 1, Order: 'start-first', FailureAction: 'continue' }));
