@@ -13,6 +13,8 @@ export interface NodeNetworksOptions {
   /** Begins the names of what is made; see `KnownNetworks`. */
   readonly owner: string;
   readonly publishAddresses: readonly string[];
+  /** Of the machine: all tasks have a link to it and no more, and the keeper passes their ports on. */
+  readonly lacksNft?: boolean;
   /** Of the kernel; asked for each change. */
   readonly hasTproxy: () => Promise<boolean>;
   readonly namespaces: Pick<NetworkNamespaces, 'make' | 'remove'>;
@@ -29,7 +31,7 @@ export interface NodeNetworksOptions {
   /** Does what tasks need also while no daemon runs. */
   readonly keeper: Pick<NodeKeeper, 'isThere' | 'keep' | 'keepPorts' | 'end' | 'close'>;
   /** Of the machine, which others have a say in. */
-  readonly firewall: Pick<Firewall, 'open' | 'close' | 'remove'>;
+  readonly firewall: Pick<Firewall, 'isThere' | 'open' | 'close' | 'remove'>;
   /** What an earlier process gave to tasks that are still there. */
   readonly left: () => Promise<LeftTasks>;
   /** Absent where the machine can't encrypt: the cluster then puts no task here that needs it. */

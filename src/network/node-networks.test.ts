@@ -1,3 +1,4 @@
+import { inspect } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { ManualClock } from '../base/index.ts';
 import {
@@ -5,6 +6,7 @@ import {
   type NetworkId,
   type NodeId,
   networkFactKey,
+  type PortConfig,
   type ServiceId,
   type TaskId,
 } from '../model/index.ts';
@@ -40,7 +42,7 @@ const task: NetworkFact = {
 };
 
 /** A node whose kernel notes the namespaces of each plan, and fails as long as `problem` says why. */
-function setUp(tunnels: readonly OwnTunnel[] = []) {
+function setUp(tunnels: readonly OwnTunnel[] = [], lacksNft = false) {
   const clock = new ManualClock();
   const made: string[][] = [];
   const warnings: string[] = [];
@@ -55,6 +57,8 @@ function setUp(tunnels: readonly OwnTunnel[] = []) {
     isOurs: true,
     /** What each change waits for. */
     busy: Promise.resolve(),
+    /** The last plan of the machine's own namespace. */
+    machine: '',
     linksUp: async () => undefined,
     runAll: async () => undefined,
     hasSandboxes: async () => kernel.hasLeft,
@@ -63,6 +67,7 @@ function setUp(tunnels: readonly OwnTunnel[] = []) {
     doubt: () => void made.push(['look']),
     async make(plan: NodePlan) {
       made.push([...plan.keys()].filter((name) => name !== ''));
+      kernel.machine = inspect(plan.get(''), { depth: null });
       await kernel.busy;
       const links = [...plan.values()].flat().filter((item) => item.kind === 'link');
       if (kernel.isPortTaken && links.some(({ type }) => type === 'wireguard')) throw new Error('the port is taken');
@@ -82,15 +87,16 @@ function setUp(tunnels: readonly OwnTunnel[] = []) {
     forwardsForUs: false,
   };
   const watch = { namespaces: [], expect: () => undefined, attend: async () => undefined, close: () => undefined };
-  const firewall = { open: done, remove: done, close: () => undefined };
-  const left = async () => ({ alone: new Map(), hostPorts: new Map() });
+  const firewall = { isThere: false, open: done, remove: done, close: () => undefined };
+  const promisedPorts = new Map<TaskId, readonly PortConfig[]>();
+  const left = async () => ({ alone: new Map(), hostPorts: new Map(), promisedPorts });
   const tunnelKeys = { turn: async () => tunnels, tell: () => undefined };
   const shells = { namespaces, kernel, hold, watch, firewall, keeper, reached: () => [] };
-  const own = { owner: 'r', publishAddresses: [], hasTproxy: async () => true };
+  const own = { owner: 'r', publishAddresses: [], hasTproxy: async () => true, lacksNft };
   const networks = new NodeNetworks({ ...own, ...shells, left, tunnelKeys, clock, log });
   const know = (...facts: readonly NetworkFact[]) =>
     networks.know(new Map(facts.map((fact) => [networkFactKey(fact), fact])), nodeId);
-  return { clock, made, warnings, kernel, networks, know };
+  return { clock, made, warnings, kernel, networks, know, promisedPorts };
 }
 
 const { signal } = new AbortController();
@@ -124,6 +130,21 @@ test('tasks that name no network are linked to their machine together, which sta
   clock.advance(50);
   await settle();
   expect(made.slice(1)).toEqual([[]]);
+});
+
+test('a node that has lost nft leaves the sandboxes of its tasks alone and says what to do, until it leaves', async () => {
+  const { clock, kernel, know, made, networks, warnings } = setUp([], true);
+  kernel.hasLeft = true;
+  know(network, node, task);
+  await expect(networks.joined(web, [], signal)).rejects.toMatchObject({ code: 'nft-gone' });
+  clock.advance(1_000);
+  await settle();
+  expect(made).toEqual([]);
+  expect(warnings).toEqual([expect.stringContaining('install nftables again')]);
+  const left = networks.leave();
+  clock.advance(1_000);
+  await left;
+  expect(made).toEqual([[]]);
 });
 
 test('a task that is left out hears so, and no other; it is tried again after half a minute', async () => {
@@ -235,6 +256,38 @@ test('what an earlier process left of networks goes, though there are none any m
   kernel.hasLeft = true;
   know();
   await settle();
+  expect(made).toEqual([[]]);
+});
+
+test('what an earlier process made stays as it is until this one is told of its networks', async () => {
+  const { kernel, know, made, networks } = setUp();
+  kernel.hasLeft = true;
+  const plans = () => made.filter(([first]) => first !== 'look');
+  networks.place(new Map([['10.0.1.3', { namespace: 'r-c-1', interface: 0 }]]));
+  const joined = networks.joined(web, [Network], signal);
+  await settle();
+  expect(plans()).toEqual([]);
+  know(network, node, task);
+  await joined;
+  expect(plans()).toEqual([['r-net-demo', 'r-c-1']]);
+});
+
+test('a container whose start an earlier process asked for is led to by its ports as soon as it runs', async () => {
+  const { clock, kernel, know, networks, promisedPorts } = setUp();
+  promisedPorts.set(web, [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: 40_123 }]);
+  know(network, node, task);
+  await settle();
+  expect(kernel.machine).not.toContain('40123');
+  networks.place(new Map([['10.0.1.3', { namespace: 'r-c-1', interface: 0 }]]));
+  clock.advance(50);
+  await settle();
+  expect(kernel.machine).toContain('40123');
+});
+
+test('who leaves without having been told of networks takes away what an earlier process made', async () => {
+  const { kernel, made, networks } = setUp();
+  kernel.hasLeft = true;
+  await networks.leave();
   expect(made).toEqual([[]]);
 });
 

@@ -3,6 +3,7 @@ import {
   type NetworkFact,
   type NetworkId,
   NO_SERVICE,
+  type NodeEnd,
   type NodeId,
   type PortConfig,
   type TaskId,
@@ -15,15 +16,17 @@ import { NextLook } from './next-look.ts';
 import type { NodeNetworksOptions } from './node-networks-options.ts';
 import { endedConnections } from './plan/ended-connections.ts';
 import { type HandedLink, handedLink, rulesFor } from './plan/handed-link.ts';
-import { type ContainerPlace, knownNetworks, namespaceOf, ownKeysIn, ownTasks } from './plan/knowledge.ts';
-import { hasNetworks, type KnownNetworks, type OwnTunnel } from './plan/known.ts';
+import { type ContainerPlace, knownNetworks, namespaceOf, ownEnds, ownKeysIn, ownTasks } from './plan/knowledge.ts';
+import { hasLinks, hasNetworks, type KnownNetworks, type OwnTunnel } from './plan/known.ts';
 import { bare, sandboxOf } from './plan/names.ts';
 import { planNode, sharedPart } from './plan/plan.ts';
 import { isEncrypted } from './plan/tunnels.ts';
+import { knownWithoutNft, planWithoutNft, wholeRelay } from './plan/without-nft.ts';
 import { ClusterPorts } from './ports/cluster-ports.ts';
 import { PortClaims } from './ports/port-claims.ts';
 import { onBridge, ownNetworks, type TaskPlace } from './task-place.ts';
 import { TasksOfNode } from './tasks-of-node.ts';
+import { Troubles } from './troubles.ts';
 
 /** Between two looks at the kernel, ms: what changes in between is made together. */
 const PAUSE_MS = 50;
@@ -51,23 +54,27 @@ export class NodeNetworks {
   #cancelRetry: Cancel = () => undefined;
   readonly #news = new HeldNews();
   #made: KnownNetworks | undefined;
-  #leftOut: ReadonlySet<string> = new Set();
+  readonly #troubles: Troubles;
   /** Nothing is looked at before there ever was a network. */
   #hasAny = false;
   readonly #ports = new PortClaims(() => this.#options.keeper.keepPorts(this.#wanted()));
-  readonly #clusterPorts = new ClusterPorts(this.#ports);
+  readonly #clusterPorts = new ClusterPorts(this.#ports, (ports) => {
+    if (ports.length > 0) this.#options.log.warn({ ports }, 'published ports stay with programs of this machine');
+    this.#onKeptPorts();
+  });
   readonly #tasks = new TasksOfNode(this.#ports);
   #restored: Promise<void> | undefined;
   #onKeptPorts: () => void = () => undefined;
 
   constructor(options: NodeNetworksOptions) {
     this.#options = options;
-    const { clock, kernel, watch } = options;
+    const { clock, kernel, log, watch } = options;
+    this.#troubles = new Troubles(log);
     // In the namespaces of those whom only their machine is linked to nobody else changes anything.
     this.#nextLook = new NextLook(clock, () => this.mend(kernel.leftOut.size > 0 ? undefined : watch.namespaces));
   }
 
-  /** The map is live. */
+  /** The map is live. Until the first call nothing is made or taken away: tasks go on in what an earlier process left. */
   know(facts: ReadonlyMap<string, NetworkFact>, nodeId: NodeId): void {
     this.#facts = facts;
     this.#nodeId = nodeId;
@@ -118,20 +125,20 @@ export class NodeNetworks {
     wanted: readonly PortConfig[],
     signal: AbortSignal,
   ): Promise<TaskPlace> {
-    const { hold, kernel, log, namespaces, owner } = this.#options;
+    const { hold, kernel, lacksNft, log, namespaces, owner } = this.#options;
     await this.#restore();
     const ports = await this.#tasks.givePorts(taskId, wanted);
     const name = namespaceOf(owner, taskId);
     const path = await namespaces.make(name, AbortSignal.timeout(NAMESPACE_TIMEOUT_MS));
     kernel.noteNew(name);
-    if (networks.length === 0) {
+    if (networks.length === 0 || lacksNft) {
       // Who asked for nothing begins also where another daemon has the machine's part in networks.
-      if (ports.length === 0 && !(await hold.isOurs())) {
+      if (networks.length + ports.length === 0 && !(await hold.isOurs())) {
         log.warn({ taskId }, 'task reaches nothing outside: another daemon of this machine has networks');
         return { path, ports, addresses: [], networks: [] };
       }
       const address = this.#tasks.giveAddress(taskId);
-      const linked = this.joined(taskId, networks, signal);
+      const linked = this.joined(taskId, [], signal);
       // Whoever waits for it hears of it.
       linked.catch(() => undefined);
       return { path, ports, ...onBridge(address), linked };
@@ -171,6 +178,11 @@ export class NodeNetworks {
   /** In which networks containers of this node are that somebody started by hand. */
   handRun(): readonly TaskInNetwork[] {
     return ownTasks(this.#facts, this.#nodeId).filter(({ ServiceID }) => ServiceID === NO_SERVICE);
+  }
+
+  /** The networks in which this node has addresses of its own. */
+  ends(): readonly NodeEnd[] {
+    return ownEnds(this.#facts, this.#nodeId);
   }
 
   /** Whether an engine has told of a container with the address. */
@@ -235,6 +247,7 @@ export class NodeNetworks {
   }
 
   #makeSoon(): void {
+    if (this.#news.told === 0) return;
     this.#isDue = true;
     this.#isClosed = false;
     if (this.#isMaking) return;
@@ -244,7 +257,7 @@ export class NodeNetworks {
   }
 
   async #make(): Promise<void> {
-    const { clock, kernel, log, owner } = this.#options;
+    const { clock, kernel, owner } = this.#options;
     this.#isDue = false;
     // A change in the making holds on to those who waited when it began.
     const waiting = this.#joining.all;
@@ -254,9 +267,7 @@ export class NodeNetworks {
       const known = await this.#makeKnown();
       const { leftOut, whyLeftOut: cause } = kernel;
       const why = new Unavailable('network-not-as-planned', { cause });
-      if (leftOut.size > 0 && leftOut !== this.#leftOut)
-        log.warn({ namespaces: [...leftOut], error: why.message }, 'tasks are left out of their networks');
-      this.#leftOut = leftOut;
+      this.#troubles.noteMade(leftOut, why);
       this.#joining.refuse(({ taskId }) => leftOut.has(namespaceOf(owner, taskId)), why);
       const joined = this.#joining.takeJoined(waiting, known);
       this.#news.noteHeld(told);
@@ -264,7 +275,7 @@ export class NodeNetworks {
         for (const { resolve } of joined) resolve();
       });
     } catch (error) {
-      log.warn({ error: messageOf(error) }, 'networks not as planned');
+      this.#troubles.noteFailed(error);
       this.#joining.reject(waiting, error);
       this.#isDue = true;
       restMs = RETRY_MS;
@@ -276,16 +287,20 @@ export class NodeNetworks {
   }
 
   #knowledge(tunnels?: readonly OwnTunnel[]): KnownNetworks {
-    const { owner, publishAddresses } = this.#options;
+    const { lacksNft, owner, publishAddresses } = this.#options;
     const self = { owner, nodeId: this.#nodeId, tunnels, places: this.#places, publishAddresses };
-    return knownNetworks(this.#facts.values(), self, this.#tasks);
+    return (lacksNft ? knownWithoutNft : knownNetworks)(this.#facts.values(), self, this.#tasks);
   }
 
   /** Gives what was known when it was made. */
   async #makeKnown(): Promise<KnownNetworks> {
-    const { firewall, hold, keeper, kernel, tunnelKeys, watch } = this.#options;
+    const { firewall, hold, keeper, kernel, lacksNft, tunnelKeys, watch } = this.#options;
+    // A plan without nft has no sandboxes: tasks that run in them would lose their links.
+    if (lacksNft && !this.#isLeaving && (await kernel.hasSandboxes())) throw new Unavailable('nft-gone');
     await this.#restore();
     const tunnels = await tunnelKeys?.turn(ownKeysIn(this.#facts.values(), this.#nodeId));
+    for (const { ID, Addresses } of ownTasks(this.#facts, this.#nodeId))
+      if (Addresses.some((one) => this.isPlaced(bare(one)))) this.#tasks.noteRunning(ID);
     const known = await this.#withPorts(this.#knowledge(tunnels));
     this.#hasAny ||= hasNetworks(known) || keeper.isThere || hold.forwardsForUs || (await kernel.hasSandboxes());
     if (!this.#hasAny) return known;
@@ -341,10 +356,11 @@ export class NodeNetworks {
   }
 
   async #apply(known: KnownNetworks): Promise<void> {
-    const { hasTproxy, kernel, reached, watch } = this.#options;
+    const { firewall, hasTproxy, kernel, lacksNft, reached, watch } = this.#options;
     const isReached = known.networks.some(({ published, tasks }) => published !== undefined && tasks.length > 0);
     const lacksTproxy = isReached && !(await hasTproxy());
-    const plan = planNode({ ...known, reached: reached(), closedLinks: this.#closedLinks, lacksTproxy });
+    const machine = { closedLinks: this.#closedLinks, hasFirewall: firewall.isThere, lacksTproxy };
+    const plan = lacksNft ? planWithoutNft(known) : planNode({ ...known, ...machine, reached: reached() });
     if (this.#hasRules(known)) watch.expect(sharedPart(plan, known));
     else watch.close();
     await kernel.make(plan);
@@ -358,23 +374,18 @@ export class NodeNetworks {
   }
 
   async #withPorts(known: KnownNetworks): Promise<KnownNetworks> {
-    const { clock, log } = this.#options;
-    const before = this.#clusterPorts.kept;
     const held = await this.#clusterPorts.claim(known);
-    const { kept } = this.#clusterPorts;
-    if (kept.some((port) => !before.includes(port)))
-      log.warn({ ports: kept }, 'published ports stay with programs of this machine');
-    if (kept.join() !== before.join()) this.#onKeptPorts();
     this.#cancelRetry();
-    if (kept.length > 0) this.#cancelRetry = clock.after(KEPT_PORT_MS, () => this.#makeSoon());
+    if (this.keptPorts.length > 0) this.#cancelRetry = this.#options.clock.after(KEPT_PORT_MS, () => this.#makeSoon());
     return held;
   }
 
   #wanted(): Wanted {
-    const { publishAddresses: addresses } = this.#options;
-    const { alone = [], networks = [] } = this.#made ?? {};
-    const isLinked = alone.length > 0 || networks.some(({ own }) => own.length > 0);
-    return { facts: this.#facts, nodeId: this.#nodeId, ports: this.#ports.owners, addresses, isLinked };
+    const { lacksNft, publishAddresses: addresses } = this.#options;
+    const isLinked = this.#made !== undefined && hasLinks(this.#made);
+    // Not by what was made: a keeper that an earlier daemon left is told before anything is.
+    const relay = lacksNft ? wholeRelay(this.#knowledge()) : undefined;
+    return { facts: this.#facts, nodeId: this.#nodeId, ports: this.#ports.owners, addresses, isLinked, relay };
   }
 
   /** Tasks run without names as well: where there is no keeper now, it is tried again by itself. */

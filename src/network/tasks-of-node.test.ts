@@ -58,3 +58,13 @@ test('after a reboot a task has the address that its container was made with, wh
   expect(tasks.giveAddress(db)).not.toBe(address);
   expect(tasks.giveAddress(web)).toBe(address);
 });
+
+test('a container that an earlier process made has the port that it was made with, once its task asks for it', async () => {
+  const { held, tasks } = setUp();
+  tasks.restore({ alone: new Map(), hostPorts: new Map(), promisedPorts: new Map([[web, [port(40_123)]]]) });
+  expect(held.size).toBe(0);
+  expect(await tasks.givePorts(web, [port()])).toEqual([port(40_123)]);
+  tasks.release(web);
+  tasks.noteRunning(web);
+  expect(held.size).toBe(0);
+});

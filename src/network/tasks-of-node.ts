@@ -11,6 +11,8 @@ const MOST_TRIES = 10;
 export interface LeftTasks extends OwnTasks {
   /** Addresses that containers were made with, and that their hostnames lead to; also of those that have no link now, as after a reboot. */
   readonly promised?: ReadonlyMap<TaskId, string>;
+  /** Ports that containers were made with which do not run. They are not held meanwhile: most of these tasks have ended. */
+  readonly promisedPorts?: ReadonlyMap<TaskId, readonly PortConfig[]>;
 }
 
 /**
@@ -24,6 +26,7 @@ export class TasksOfNode implements OwnTasks {
   readonly #taken = new Set<string>();
   /** Kept for tasks that may start again; they count as taken. */
   readonly #promised = new Map<TaskId, string>();
+  #promisedPorts = new Map<TaskId, readonly PortConfig[]>();
   /** From the first task that is in no network until `endReadiness`. */
   isReady = false;
   #lastAddress = 0;
@@ -35,17 +38,21 @@ export class TasksOfNode implements OwnTasks {
   }
 
   /** What an earlier process gave to tasks that are still there. A port that a program took in between leads to its task all the same. */
-  restore({ alone, hostPorts, promised }: LeftTasks): void {
+  restore({ alone, hostPorts, promised, promisedPorts }: LeftTasks): void {
     for (const [id, address] of alone) this.#keep(id, address);
     for (const [id, address] of promised ?? []) {
       if (this.#taken.has(address) || alone.has(id)) continue;
       this.#promised.set(id, address);
       this.#taken.add(address);
     }
-    for (const [id, ports] of hostPorts) {
-      this.hostPorts.set(id, ports);
-      for (const port of ports) this.#claims.restore(id, nameOf(port));
-    }
+    for (const [id, ports] of hostPorts) this.#restorePorts(id, ports);
+    this.#promisedPorts = new Map(promisedPorts);
+  }
+
+  /** Its container runs, maybe by a start that an earlier process asked for: then nobody asks for its ports any more. */
+  noteRunning(id: TaskId): void {
+    const ports = this.#promisedPorts.get(id);
+    if (ports !== undefined) this.#restorePorts(id, ports);
   }
 
   /** Its address, the same each time. One that was given back is the last to be given again: there may be answers on their way to its old owner. */
@@ -55,13 +62,13 @@ export class TasksOfNode implements OwnTasks {
     return address;
   }
 
-  /** The ports with their numbers; those without one get one that is free. All or none: rejects with `host-port-taken`. */
+  /** The ports with their numbers; those without one get that of the task's container, else one that is free. All or none: rejects with `host-port-taken`. */
   async givePorts(id: TaskId, wanted: readonly PortConfig[]): Promise<readonly PortConfig[]> {
     const had = this.hostPorts.get(id);
     if (had !== undefined || wanted.length === 0) return had ?? [];
     const given: PortConfig[] = [];
     try {
-      for (const port of wanted) given.push(await this.#give(id, port));
+      for (const port of this.#promisedPorts.get(id) ?? wanted) given.push(await this.#give(id, port));
     } catch (error) {
       this.#claims.release(given.map(nameOf));
       throw error;
@@ -75,6 +82,7 @@ export class TasksOfNode implements OwnTasks {
     this.#claims.release((this.hostPorts.get(id) ?? []).map(nameOf));
     this.#taken.delete(this.alone.get(id) ?? this.#promised.get(id) ?? '');
     this.#promised.delete(id);
+    this.#promisedPorts.delete(id);
     const [hadPorts, hadAddress] = [this.hostPorts.delete(id), this.alone.delete(id)];
     return hadPorts || hadAddress;
   }
@@ -82,6 +90,11 @@ export class TasksOfNode implements OwnTasks {
   /** No more tasks are to come. */
   endReadiness(): void {
     this.isReady = false;
+  }
+
+  #restorePorts(id: TaskId, ports: readonly PortConfig[]): void {
+    this.hostPorts.set(id, ports);
+    for (const port of ports) this.#claims.restore(id, nameOf(port));
   }
 
   #freeAddress(): string {

@@ -1,11 +1,11 @@
-import { constants, fstatSync, write, writeSync } from 'node:fs';
+import { constants, readlinkSync, write, writeSync } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { syncDirectory } from '../files/index.ts';
 import { type Disk, type DiskFile, DiskFull, type OpenFileOptions } from './disk.ts';
 
-/** Zeros are written in pieces of this size. */
-const ZERO_CHUNK = Buffer.alloc(1024 * 1024);
+/** Zeros are written in pieces of this size: the kernel keeps a piece together, and looks at all of it for each small write. */
+const ZERO_CHUNK = Buffer.alloc(64 * 1024);
 
 /** A write up to this size takes hardly longer than its sync. */
 const SMALL_BYTES = 64 * 1024;
@@ -94,9 +94,13 @@ class NodeFile implements DiskFile {
     return this.#handle.close();
   }
 
-  /** Throws when the file was removed meanwhile: what is synced then is gone at the next start. Waits for no disk, the file is open. */
+  /**
+   * Throws when the file was removed meanwhile: what is synced then is gone at the next start. Waits for no disk, the file is open. Not by `fstat`:
+   * since Linux 6.13 a file whose times were read gets new ones with its next write, and on ext4 without a journal each sync then writes the inode too.
+   */
   #refuseRemoved(): void {
-    if (fstatSync(this.#handle.fd).nlink === 0) throw new Error(`${this.#path} was removed while the daemon runs`);
+    if (readlinkSync(`/proc/self/fd/${this.#handle.fd}`).endsWith(' (deleted)'))
+      throw new Error(`${this.#path} was removed while the daemon runs`);
   }
 }
 

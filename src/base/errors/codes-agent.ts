@@ -66,7 +66,8 @@ export const agentErrors = {
   },
   'no-such-image': {
     kind: 'notFound',
-    text: ({ image, reason }) => `No such image: ${image}${reason === undefined ? '' : ` (pull: ${reason})`}`,
+    text: ({ image, reason, transfer }) =>
+      `No such image: ${image}${reason === undefined ? '' : ` (pull: ${reason})`}${transfer === undefined ? '' : ` (transfer ${transfer})`}`,
   },
   'agent-state-damaged': {
     kind: 'internal',

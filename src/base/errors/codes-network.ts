@@ -28,6 +28,11 @@ export const networkErrors = {
     kind: 'unavailable',
     text: () => 'this node has no WireGuard, which encrypted networks need: `ruche doctor` says how to get it',
   },
+  'nft-gone': {
+    kind: 'unavailable',
+    text: () =>
+      'this node has networks that were made with nft, which is gone: install nftables again and restart ruche, or reboot to go on without',
+  },
   'overlay-missing': {
     kind: 'conflict',
     text: ({ why }) => `this node can have no networks of the swarm: ${why}`,

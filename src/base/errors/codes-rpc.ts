@@ -61,6 +61,7 @@ export const rpcErrors = {
     kind: 'notFound',
     text: ({ image }) => `image ${image} came from a registry: pull it there`,
   },
+  'image-not-brought': { kind: 'unavailable', text: ({ from, to, reason }) => `from node ${from} to ${to}: ${reason}` },
   'certificate-refused': {
     kind: 'unauthorized',
     text: ({ problem }) => `the certificate is refused: ${problem}`,

@@ -21,7 +21,7 @@ export interface NetworkFacts extends AnyFact {
   /** UDP port at which all nodes take its packets. */
   readonly DataPathPort: number;
   readonly Subnets: readonly string[];
-  /** Bytes of a packet, where the user chose them. */
+  /** Bytes of a packet between nodes, or on a bridge of one node, where the user chose them. */
   readonly MTU?: number;
   /** Bytes that a packet may have between any two nodes; only of the network of published ports, of which a node does not know all others. */
   readonly DataPathMTU?: number;
@@ -55,6 +55,12 @@ export interface NodeInNetwork extends AnyFact {
   readonly LacksNetworks?: true;
   /** Only in an encrypted network: the keys of its tunnels, that to be used first. */
   readonly TunnelKeys?: readonly TunnelKey[];
+}
+
+/** A network of the cluster with the addresses that one node has there itself. */
+export interface NodeEnd {
+  readonly network: NetworkFacts;
+  readonly addresses: readonly string[];
 }
 
 export interface TaskInNetwork extends AnyFact {

@@ -28,6 +28,9 @@ export const predefinedNetworks = ['host', 'bridge'] as const;
 /** The option by which users choose how large packets are. */
 export const MTU_OPTION = 'com.docker.network.driver.mtu';
 
+/** Bytes: what each family needs of a link, and what is left of the largest packet within VXLAN and a tunnel. */
+export const MTUS = { least4: 68, least6: 1_280, most: 65_000 } as const;
+
 /** Of `bridge` on the embedded engine, in the form that Docker gives to networks of one machine. */
 export const LOCAL_BRIDGE_ID = 'e2b63536c35279becc621041b4cc82aae5c67747c2acfe3a9c134e787d53054b' as NetworkId;
 

@@ -4,7 +4,7 @@ import { checkDnsName } from '../names.ts';
 import { addressBits, type Cidr, cidrContains, parseCidr } from './address.ts';
 import type { NetworkSpec } from './network.ts';
 import { formatPrefix, overlaps, type Prefix, parseAddress, parsePrefix, sizeOf } from './prefix.ts';
-import { chosenVxlanIds, isClusterWide, MTU_OPTION } from './rules.ts';
+import { chosenVxlanIds, isClusterWide, MTU_OPTION, MTUS } from './rules.ts';
 import { specialMeaning } from './special-ranges.ts';
 
 const drivers = new Set(['overlay', 'bridge', 'macvlan', 'ipvlan', 'host', 'null']);
@@ -92,9 +92,6 @@ function checkWithin({ Subnet = '', IPRange = '', Gateway = '' }): void {
   if (gateway === subnet.base || (subnet.family === 4 && gateway === subnet.base + sizeOf(subnet) - 1n))
     never(`the gateway ${Gateway} is the address of subnet ${Subnet} itself, or that of all in it`);
 }
-
-/** Bytes: what each family needs of a link, and what is left of the largest packet within VXLAN and a tunnel. */
-const MTUS = { least4: 68, least6: 1_280, most: 65_000 };
 
 /** A link that the kernel refuses would hold up all networks of its node. As in Docker, 0 is no choice. */
 function checkMtu(text: string | undefined, hasIpv6: boolean): void {

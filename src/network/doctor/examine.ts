@@ -9,6 +9,7 @@ import { tableOf } from '../plan/rules.ts';
 import { NAME_SERVER } from '../plan/uplink.ts';
 import { answersEcho, answersNames, answersTcp } from './echo.ts';
 import { type Run, runHere, type SeenNetwork, seenNetworks } from './look.ts';
+import { FIREWALLD_TABLE, firewallsIn, type KnownFirewall, openingOf } from './mend.ts';
 import { blockedIn, noTracing, tracing } from './trace.ts';
 
 /** One thing that was looked at. `mend`: what puts it right. */
@@ -39,8 +40,9 @@ export async function examineNetworks(run: Run = runHere): Promise<readonly Netw
   const nodes = [...new Set(networks.flatMap(({ others }) => [...others.keys()]))].slice(0, MOST_NODES);
   const [rules, forwarding] = [await rulesThere(run), await forwards()];
   const port = networks.find((network) => network.port > 0)?.port ?? DEFAULT_DATA_PATH_PORT;
-  const heard = await traced(run, port, async () => [
-    ...(await Promise.all(nodes.map((node) => reaches(run, node, networks)))),
+  const firewalls = await knownFirewalls(run);
+  const heard = await traced(run, port, firewalls, async () => [
+    ...(await Promise.all(nodes.map((node) => reaches(run, node, networks, firewalls)))),
     await wayOut(run, first, nodes),
     ...(await names(first)),
     ...(await publishedPorts(run)),
@@ -48,10 +50,17 @@ export async function examineNetworks(run: Run = runHere): Promise<readonly Netw
   return [ok('networks', `${networks.length} on this node`), rules, forwarding, ...heard];
 }
 
+async function knownFirewalls(run: Run): Promise<readonly KnownFirewall[]> {
+  const chains = await run(['nft', 'list', 'chains']);
+  const hasFirewalld = chains.includes(`table ${FIREWALLD_TABLE} `);
+  return firewallsIn(chains, hasFirewalld ? await run(['nft', '--terse', `list table ${FIREWALLD_TABLE}`]) : '');
+}
+
 /** What was found meanwhile, and the rules that dropped packets. */
 async function traced(
   run: Run,
   port: number,
+  firewalls: readonly KnownFirewall[],
   probe: () => Promise<readonly NetworkFinding[]>,
 ): Promise<readonly NetworkFinding[]> {
   let trace = '';
@@ -65,7 +74,7 @@ async function traced(
     await isRead();
     const found = await probe();
     await isRead();
-    const blocked = blockedIn(trace, port).map(({ chain, rule, mend }) =>
+    const blocked = blockedIn(trace, port, firewalls).map(({ chain, rule, mend }) =>
       bad('firewall', `drops packets of networks: ${rule} (${chain})`, mend),
     );
     return [...found, ...blocked];
@@ -106,7 +115,12 @@ async function forwards(): Promise<NetworkFinding> {
 }
 
 /** A node is asked directly, with packets as large as they may be, and through the networks that both are in. */
-async function reaches(run: Run, node: string, networks: readonly SeenNetwork[]): Promise<NetworkFinding> {
+async function reaches(
+  run: Run,
+  node: string,
+  networks: readonly SeenNetwork[],
+  firewalls: readonly KnownFirewall[],
+): Promise<NetworkFinding> {
   const name = `node ${node}`;
   if (node.includes(':')) return { name, state: 'note', detail: 'not looked at: its address is one of IPv6' };
   const shared = networks.filter(({ others }) => others.has(node));
@@ -117,12 +131,14 @@ async function reaches(run: Run, node: string, networks: readonly SeenNetwork[])
   const bytes = Math.max(...shared.map((network) => network.bytes));
   const isNear = await answersEcho({ address: node });
   if (!answers.includes(true)) {
-    const port = shared[0]?.port;
+    const port = shared[0]?.port ?? DEFAULT_DATA_PATH_PORT;
+    // Where it is closed on both, nothing comes here that a rule could be seen to drop.
+    const how = firewalls.map((firewall) => ` (on each: ${openingOf(firewall, port)})`).join('');
     return isNear
       ? bad(
           name,
           `answers, but not through a network: UDP port ${port} is blocked on the way`,
-          `open UDP port ${port} between the nodes, and run this command there`,
+          `open UDP port ${port} between the nodes${how}, and run this command there`,
         )
       : bad(name, 'does not answer', 'see whether it is up, and whether a firewall is between the nodes');
   }
@@ -159,6 +175,8 @@ async function wayOut(run: Run, { tasks }: SeenNetwork, nodes: readonly string[]
       state: 'note',
       detail: 'not looked at: that takes a task with a way out, and another node that answers',
     };
+  // For the trace alone: ufw passes echoes on ahead of all its rules, and the other node need not answer this.
+  await answersTcp({ namespace, address });
   if (await answersEcho({ namespace, address })) return ok(name, `tasks reach ${address}`);
   const mend = 'let the rules of this machine forward what comes from ruche.* and goes there';
   return bad(name, `this machine reaches ${address}, its tasks do not`, mend);

@@ -21,6 +21,9 @@ const KINDS: ReadonlyArray<readonly [option: string, family: string, chain: stri
   ['NFT_LIMIT', 'inet', `${FILTER} limit rate 1/second;`],
 ];
 
+export const WITHOUT_TPROXY =
+  'of hundreds of connections a second from one client through several nodes a few wait a second';
+
 const APART = ['unshare', '--net', 'nft'];
 
 /** Tried in a namespace that goes with it: `nft --check` does not ask whether a rule may stand at its hook. */
@@ -50,7 +53,5 @@ export async function examineRuleKinds(run: Run = runHere): Promise<NetworkFindi
       mend: 'boot a kernel of 5.17 or newer as distributions build it: after an upgrade the modules of the running one may be gone',
     };
   if (await hasTproxy(run)) return { name, state: 'ok', detail: 'takes all rules of networks' };
-  const detail =
-    'without CONFIG_NFT_TPROXY: of hundreds of connections a second from one client through several nodes a few wait a second';
-  return { name, state: 'note', detail };
+  return { name, state: 'note', detail: `without CONFIG_NFT_TPROXY: ${WITHOUT_TPROXY}` };
 }

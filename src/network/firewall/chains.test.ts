@@ -15,6 +15,7 @@ test('every chain of others that can drop what is taken or passed on counts', ()
     chain('ip6 filter', 'FORWARD'),
     chain('inet ruche_networks', 'way_in'),
     chain('inet ruche-user', 'asked'),
+    chain('inet ruche_doctor', 'any'),
   ];
   expect(chainsOfOthers(JSON.stringify({ nftables }))).toEqual([
     'ip filter FORWARD',
@@ -87,6 +88,18 @@ test('the chain to which the last rule of others leaves everything is in the sam
   expect(ledTo(chain, listed('forward', 'jump handle_reject', ...ours))).toBe('inet fw4 handle_reject');
   expect(ledTo(chain, listed('forward', 'jump handle_reject', 'iifname "eth0" jump users'))).toBeUndefined();
   expect(ledTo(chain, listed('forward'))).toBeUndefined();
+});
+
+test('they pass behind the rules of ufw, before it logs the rest as blocked and may refuse it', () => {
+  const chain = 'ip filter FORWARD';
+  const jumps = (...names: readonly string[]) =>
+    names.map((name) => `counter packets 7 bytes 420 jump ufw-${name}-forward`);
+  const [own, rest] = [jumps('before-logging', 'before', 'after'), jumps('after-logging', 'reject', 'track')];
+  expect(passing(chain, listed('FORWARD', ...own, ...rest))).toEqual(rules(`insert rule ${chain} handle 5`));
+  expect(passing(chain, listed('FORWARD', ...own, ...rest, 'drop'))).toEqual(rules(`insert rule ${chain} handle 5`));
+  expect(passing(chain, listed('FORWARD', ...own, ...ours, ...rest))).toEqual([]);
+  const users = 'ip saddr 192.0.2.0/24 drop';
+  expect(passing(chain, listed('FORWARD', ...own, ...rest, users))).toEqual(rules(`add rule ${chain}`));
 });
 
 test('in the chain of firewalld they pass first: it refuses by zone what it does not know', () => {

@@ -1,8 +1,8 @@
 import { TO_PUBLISHED_PORT } from '../plan/machine-rules.ts';
 import { LINK_PREFIX } from '../plan/names.ts';
-import { tableOf } from '../plan/rules.ts';
+import { DOCTOR_TABLE, tableOf } from '../plan/rules.ts';
 import { NAME_SERVER } from '../plan/uplink.ts';
-import { refusesAll, type Wording } from './refusal.ts';
+import { countOnPurpose, type Wording } from './refusal.ts';
 
 /** The chain of people who run the machine, and its table: made once, and never changed by us. */
 export const USER_CHAIN = 'ruche-user';
@@ -56,15 +56,20 @@ interface Listed {
 
 /** Chains of others through which every packet goes that the machine takes or passes on: each of them can drop what all others let through. */
 export function chainsOfOthers(json: string): readonly string[] {
+  return filtersAt(['forward', 'input'], json);
+}
+
+/** Whether there is a chain of others that judges what the machine itself takes or sends. */
+export function guardsMachine(json: string): boolean {
+  return filtersAt(['input', 'output'], json).length > 0;
+}
+
+function filtersAt(hooks: readonly string[], json: string): readonly string[] {
   // What nft says of itself.
   const { nftables } = JSON.parse(json) as { readonly nftables: readonly Listed[] };
-  const ours = [tableOf('inet'), USER_TABLE];
+  const ours = [tableOf('inet'), USER_TABLE, DOCTOR_TABLE];
   return nftables.flatMap(({ chain }) => {
-    if (
-      chain?.type !== 'filter' ||
-      !['forward', 'input'].includes(chain.hook ?? '') ||
-      !['ip', 'inet'].includes(chain.family)
-    )
+    if (chain?.type !== 'filter' || !hooks.includes(chain.hook ?? '') || !['ip', 'inet'].includes(chain.family))
       return [];
     const table = `${chain.family} ${chain.table}`;
     return ours.includes(table) ? [] : [`${table} ${chain.name}`];
@@ -101,10 +106,8 @@ export function passing(chain: string, listing: string, ledListing = ''): readon
   const ways = /^\s+type filter hook input /m.test(listing) ? TO_NAMES : THROUGH;
   const rules = rulesOf(listing);
   const [others, ours] = [rules.filter((rule) => !isOurs(rule)), rules.filter(isOurs)];
-  const last = others.at(-1);
-  const led = rulesOf(ledListing).map(({ text }) => text);
-  const catchAll = last !== undefined && refusesAll(last.text, led, wording) ? last : undefined;
-  const next = chain.startsWith(ZONED) ? others[0] : catchAll;
+  const [said, led] = [others.map(({ text }) => text), rulesOf(ledListing).map(({ text }) => text)];
+  const next = others[chain.startsWith(ZONED) ? 0 : countOnPurpose(said, led, wording)];
   const end = next === undefined ? rules.length : rules.indexOf(next);
   const inPlace = rules.slice(0, end).slice(-ways.length).filter(isOurs);
   if (ours.length === ways.length && inPlace.length === ways.length) return [];

@@ -2,6 +2,7 @@ import { type Cancel, type Clock, messageOf } from '../../base/index.ts';
 import type { RunOnText } from '../kernel/kernel.ts';
 import {
   chainsOfOthers,
+  guardsMachine,
   isUserChainEmpty,
   ledTo,
   notPassing,
@@ -11,7 +12,7 @@ import {
   userChain,
   withoutUserChain,
 } from './chains.ts';
-import { legacyNotPassing, legacyPassing } from './legacy.ts';
+import { legacyGuardsMachine, legacyNotPassing, legacyPassing } from './legacy.ts';
 
 /** Who reloads a firewall takes our rules out of it: so long after, ms, they are back. A look takes 5 ms of a processor for each chain. */
 const LOOK_MS = 5_000;
@@ -23,6 +24,8 @@ export interface FirewallOptions {
   readonly run: RunOnText;
   readonly clock: Clock;
   readonly log: { warn(facts: Readonly<Record<string, unknown>>, event: string): void };
+  /** Called when `isThere` has changed. */
+  readonly onChange: () => void;
 }
 
 /**
@@ -36,12 +39,18 @@ export class Firewall {
   #hasRules = true;
   /** What went wrong at the last look: said once, not every few seconds. */
   #trouble = '';
+  #isThere: boolean | undefined;
   #cancelLook: Cancel = () => undefined;
   #opened: Promise<void> = Promise.resolve();
   #last: Promise<void> = Promise.resolve();
 
   constructor(options: FirewallOptions) {
     this.#options = options;
+  }
+
+  /** Whether others judge what the machine itself takes or sends. So it is taken to be before the first look, and stays: firewalls are empty while they are reloaded. */
+  get isThere(): boolean {
+    return this.#isThere ?? true;
   }
 
   /** Resolves when packets pass, and sees to it that they go on to. */
@@ -80,7 +89,7 @@ export class Firewall {
       this.#trouble = '';
     } catch (error) {
       const trouble = messageOf(error);
-      if (trouble !== this.#trouble) log.warn({ error: trouble }, 'another firewall may hold up published ports');
+      if (trouble !== this.#trouble) log.warn({ error: trouble }, 'another firewall may hold up packets of networks');
       this.#trouble = trouble;
     }
     if (!this.#isOpen) return;
@@ -90,14 +99,23 @@ export class Firewall {
   }
 
   async #change(linesOf: typeof passing, legacyLinesOf: typeof legacyPassing): Promise<void> {
-    const chains = chainsOfOthers(await this.#options.run(['nft', '-j', 'list', 'chains'], ''));
+    const { run } = this.#options;
+    const chains = await run(['nft', '-j', 'list', 'chains'], '');
     const change = async (chain: string) => {
       const listing = await this.#list(`chain ${chain}`);
       const led = ledTo(chain, listing);
       await this.#nft(linesOf(chain, listing, led && (await this.#list(`chain ${led}`))));
     };
+    const changeLegacy = async () => {
+      const listing = await run(['sh', '-s'], `! grep -qs filter ${LEGACY} || iptables-legacy -S\n`);
+      this.#note(legacyGuardsMachine(listing));
+      const lines = listing === '' ? [] : legacyLinesOf(listing);
+      if (lines.length > 0)
+        await run(['iptables-legacy-restore', '--noflush'], `*filter\n${lines.join('\n')}\nCOMMIT\n`);
+    };
+    if (guardsMachine(chains)) this.#note(true);
     // Some programs let nobody else change theirs.
-    const changes = await Promise.allSettled([...chains.map(change), this.#legacy(legacyLinesOf)]);
+    const changes = await Promise.allSettled([...chainsOfOthers(chains).map(change), changeLegacy()]);
     const failed = changes.find(({ status }) => status === 'rejected');
     if (failed?.status === 'rejected') throw failed.reason;
   }
@@ -111,12 +129,9 @@ export class Firewall {
     if (lines.length > 0) await this.#options.run(['nft', '-f', '-'], `${lines.join('\n')}\n`);
   }
 
-  /** Does nothing where there are no such tables. */
-  async #legacy(linesOf: typeof legacyPassing): Promise<void> {
-    const { run } = this.#options;
-    const listing = await run(['sh', '-s'], `! grep -qs filter ${LEGACY} || iptables-legacy -S\n`);
-    const lines = listing === '' ? [] : linesOf(listing);
-    if (lines.length === 0) return;
-    await run(['iptables-legacy-restore', '--noflush'], `*filter\n${lines.join('\n')}\nCOMMIT\n`);
+  #note(isSeen: boolean): void {
+    const before = this.isThere;
+    this.#isThere ||= isSeen;
+    if (this.#isOpen && this.isThere !== before) this.#options.onChange();
   }
 }

@@ -43,6 +43,14 @@ test('a last chain that also lets something pass refuses on purpose', () => {
   expect(legacyPassing(listed(...allowed))).toEqual(inserted(2));
 });
 
+test('they pass behind the rules of ufw, before it logs the rest as blocked and may refuse it', () => {
+  const jumps = (...names: readonly string[]) => names.map((name) => `FORWARD -j ufw-${name}-forward`);
+  const [own, rest] = [jumps('before-logging', 'before', 'after'), jumps('after-logging', 'reject', 'track')];
+  expect(legacyPassing(listed(...own, ...rest))).toEqual(inserted(4));
+  expect(legacyPassing(listed(...own, ...ours, ...rest))).toEqual([]);
+  expect(legacyPassing(listed(...own, ...rest, users))).toEqual(inserted(8));
+});
+
 test('a machine that lets nobody in lets its tasks ask for names', () => {
   const rule = '-d 169.254.255.53/32 -i ruche.+ -j ACCEPT';
   const closed = '-P INPUT DROP\n-A INPUT -i lo -j ACCEPT\n';

@@ -1,6 +1,6 @@
 import { LINK_PREFIX } from '../plan/names.ts';
 import { NAME_SERVER } from '../plan/uplink.ts';
-import { refusesAll, type Wording } from './refusal.ts';
+import { countOnPurpose, type Wording } from './refusal.ts';
 
 /** By chain, as `iptables -S` prints them. */
 const OURS = Object.entries({
@@ -17,8 +17,8 @@ const wording: Wording = {
 };
 
 /**
- * The lines for `iptables-restore` that let packets of our networks through, where `iptables -S` does not show that in its place: behind all rules
- * of the chain but for a last one that refuses everything.
+ * The lines for `iptables-restore` that let packets of our networks through, where `iptables -S` does not show that in its place: behind all that
+ * the chain says on purpose, ahead of what it does with the rest.
  */
 export function legacyPassing(listing: string): readonly string[] {
   return OURS.flatMap(([chain, ours]) => {
@@ -28,10 +28,15 @@ export function legacyPassing(listing: string): readonly string[] {
     const others = rules.filter((rule) => !ours.includes(rule));
     const last = others.at(-1) ?? '';
     const led = rulesOf(listing, wording.lead.exec(last)?.[1]);
-    const place = refusesAll(last, led, wording) ? others.length - 1 : others.length;
+    const place = countOnPurpose(others, led, wording);
     if (rules.join('\n') === others.toSpliced(place, 0, ...ours).join('\n')) return [];
     return [...removing(listing, chain, ours), ...ours.map((rule, at) => `-I ${chain} ${place + at + 1} ${rule}`)];
   });
+}
+
+/** Whether `iptables -S` shows anything that judges what the machine itself takes or sends. */
+export function legacyGuardsMachine(listing: string): boolean {
+  return /^-(?:A (?:INPUT|OUTPUT)|P (?:INPUT|OUTPUT) DROP)(?: |$)/m.test(listing);
 }
 
 /** The lines that take these away. */

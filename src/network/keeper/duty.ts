@@ -15,7 +15,7 @@ export interface Duty {
   adopt(name: string, socket: Held): void;
   /** Opens what it lacks. */
   hold(): Promise<void>;
-  /** Gives its sockets up, and what it had begun on them that another has to finish: something for JSON. */
+  /** Gives its sockets up, and what it had begun on them that another has to finish: something for JSON, or a promise of it. */
   close(): unknown;
   /** Finishes what `close` of the keeper before gave, perhaps of another version. */
   finish(begun: unknown): void;

@@ -25,7 +25,7 @@ export interface Wanted {
   /** Whether the machine has a link on which it is asked for names; it has unless told. */
   readonly isLinked?: boolean;
   /** Only where the kernel does not lead them: such a node has no names to answer for either. */
-  readonly relay?: Relay;
+  readonly relay?: Relay | undefined;
 }
 
 export interface NodeKeeperOptions {

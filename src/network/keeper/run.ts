@@ -3,6 +3,7 @@ import { machineNameServers } from '../names/machine-servers.ts';
 import { NameServer } from '../names/name-server.ts';
 import { Resolver } from '../names/resolver.ts';
 import { PortHolder } from '../ports/port-holder.ts';
+import { SctpPorts } from '../ports/sctp-ports.ts';
 import { Keeper } from './keeper.ts';
 
 const clock: Clock = {
@@ -21,7 +22,8 @@ export async function runKeeper(): Promise<void> {
   const log = { warn: (facts: Readonly<Record<string, unknown>>, event: string) => keeper.note(facts, event) };
   const resolver = new Resolver({ clock, servers: () => machineNameServers() });
   const names = new NameServer({ resolver, log });
-  const keeper = new Keeper({ path, program, resolver, names, ports: new PortHolder(clock) });
+  const ports = new PortHolder(clock, new SctpPorts({ log }));
+  const keeper = new Keeper({ path, program, resolver, names, ports });
   process.on('uncaughtExceptionMonitor', ({ stack }) => keeper.note({ error: stack }, 'keeper of the node crashed'));
   await keeper.listen();
   process.send?.('ready', undefined, undefined, () => undefined);

@@ -17,8 +17,8 @@ export async function passOn(duties: Duties, successor: ChildProcess): Promise<v
     );
   for (const [duty, one] of Object.entries(duties))
     for (const [name, socket] of one.held()) await send({ kind: 'socket', duty, name }, socket);
-  const begun = Object.fromEntries(Object.entries(duties).map(([duty, one]) => [duty, one.close()]));
-  await send({ kind: 'rest', begun });
+  const begun = await Promise.all(Object.entries(duties).map(async ([duty, one]) => [duty, await one.close()]));
+  await send({ kind: 'rest', begun: Object.fromEntries(begun) });
 }
 
 /** Resolves when the duties have all that the keeper before this one held; at once where there was none. */

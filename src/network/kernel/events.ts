@@ -13,24 +13,27 @@ export interface KernelEvent extends Told {
   readonly namespaceId?: number;
 }
 
-/** What an event says that leaves an item as it is planned; nothing for what the kernel tells nobody of. */
-export function toldOf(item: Item): Told | undefined {
+/** What events say that leave an item as it is planned; none for what the kernel tells nobody of. */
+export function toldOf(item: Item): readonly Told[] {
   switch (item.kind) {
     case 'link':
-      return { subject: `link ${item.name}`, now: linkState(item.mtu, item.master, true) };
+      return [{ subject: `link ${item.name}`, now: linkState(item.mtu, item.master, true) }];
     case 'address':
-      return { subject: `address ${item.address}`, now: '' };
+      return [{ subject: `address ${item.address}`, now: '' }];
     case 'route':
-      return { subject: `route ${item.to}`, now: item.via ?? '' };
+      return [{ subject: `route ${item.to}`, now: item.via ?? '' }];
     case 'neighbour':
-      return { subject: `neighbour ${item.address}`, now: item.mac };
+      return [{ subject: `neighbour ${item.address}`, now: item.mac }];
     case 'forwarding':
-      return { subject: `forwarding ${item.mac}`, now: item.node };
+      return [
+        { subject: `forwarding ${item.mac}`, now: item.node },
+        { subject: `bridging ${item.mac}`, now: '' },
+      ];
     case 'setting':
-      return item.name === 'ipv4/ip_forward' ? { subject: FORWARDING, now: item.value } : undefined;
+      return item.name === 'ipv4/ip_forward' ? [{ subject: FORWARDING, now: item.value }] : [];
     case 'rules':
     case 'peer':
-      return undefined;
+      return [];
   }
 }
 
@@ -57,6 +60,7 @@ const LINES: ReadonlyArray<readonly [RegExp, (found: Found) => Told]> = [
     /^(?<node>\S+) dev \S+ lladdr (?<mac>\S+) NOARP/,
     ({ node = '', mac }) => ({ subject: `forwarding ${mac}`, now: node }),
   ],
+  [/^dev \S+ lladdr (?<mac>\S+) NOARP/, ({ mac }) => ({ subject: `bridging ${mac}`, now: '' })],
   [
     /^(?<address>\S+) dev \S+ lladdr (?<mac>\S+) PERMANENT/,
     ({ address, mac = '' }) => ({ subject: `neighbour ${address}`, now: mac }),

@@ -1,4 +1,5 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
+import type { Item } from '../plan/items.ts';
 import { planNode } from '../plan/plan.ts';
 import { FAMILIES } from '../plan/rules.ts';
 import { demoNetwork, knownNetworks } from '../plan/testing.ts';
@@ -108,4 +109,64 @@ test('what others have in the machine’s own namespace is left alone', async ()
   });
   await kernel.make(new Map([['', []]]));
   expect(changes).toEqual([]);
+});
+
+describe('a namespace that no plan had before', () => {
+  const [sandbox, container] = ['r-net-demo', 'r-c-1'];
+  const veth = (name: string) => ({ kind: 'link', type: 'veth', name, mtu: 1450 }) as const;
+  const port = (namespace: string): Item => ({ ...veth('t1'), peer: { namespace, name: 'eth0' } });
+  const unplaced = new Map<string, readonly Item[]>([
+    ['', []],
+    [sandbox, [port('r-web1')]],
+  ]);
+  const placed = new Map([...unplaced, [sandbox, [port(container)]], [container, [veth('eth0')]]]);
+
+  /** A kernel with these links by namespace, and the changes that it is asked for. */
+  function setUp(links: Map<string, readonly string[]>, onChange: (text: string) => void = () => undefined) {
+    const changes: string[] = [];
+    const kernel = new NetworkKernel({
+      run: async (command, text) => {
+        if (text.includes('ip -j')) {
+          const names = links.get(/netns\/(\S+)/.exec(command.join(' '))?.[1] ?? '') ?? [];
+          const link = { mtu: 1450, flags: ['UP'], linkinfo: { info_kind: 'veth' }, addr_info: [] };
+          return JSON.stringify(names.map((ifname) => ({ ifname, ...link })));
+        }
+        changes.push(text);
+        onChange(text);
+        return '';
+      },
+      list: async () => [...links.keys()],
+      isSandbox: (name) => name === sandbox,
+    });
+    return { kernel, changes };
+  }
+
+  test.each([sandbox, container])('keeps the link that an engine gave it where only %s is in doubt', async (one) => {
+    const links = new Map([
+      [sandbox, ['t1']],
+      [container, ['eth0']],
+    ]);
+    const { kernel, changes } = setUp(links);
+    await kernel.make(unplaced);
+    kernel.doubt([container, sandbox]);
+    await kernel.make(unplaced);
+    kernel.doubt([one]);
+    await kernel.make(placed);
+    expect(changes).toEqual([]);
+  });
+
+  test('is not taken for linked where it came while something else was mended', async () => {
+    const links = new Map<string, readonly string[]>([[sandbox, []]]);
+    const { kernel, changes } = setUp(links, (text) => {
+      if (!text.includes('link delete ruche.stray')) return;
+      links.set('', []).set(container, []);
+      kernel.noteNew(container);
+    });
+    await kernel.make(placed);
+    links.set('', ['ruche.stray']);
+    kernel.doubt(['']);
+    await kernel.make(placed);
+    await kernel.make(placed);
+    expect(changes.join('')).toContain(`peer name eth0 netns ${container}`);
+  });
 });

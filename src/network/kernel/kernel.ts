@@ -89,9 +89,10 @@ export class NetworkKernel {
       const stages = differences(plan, state, this.#options.isSandbox);
       const { done, failures } = await this.#run(stages, round > 0);
       const isDone = failures.length === 0;
+      // Namespaces of tasks that came since the look hold nothing yet.
+      const reached = new Map([...plan].filter(([name]) => this.#options.isSandbox(name) || state.has(name)));
       if ((stages.length === 0 && unread.isSubsetOf(this.#leftOut)) || (isSure && isDone)) {
-        // Namespaces of tasks that came since then hold nothing yet.
-        this.#made = new Map([...plan].filter(([name]) => this.#options.isSandbox(name) || state.has(name)));
+        this.#made = reached;
         return;
       }
       failure = failures[0];
@@ -100,7 +101,7 @@ export class NetworkKernel {
           const { program, namespace = MACHINE } = one;
           if (program === 'nft') this.#noteRules(namespace, done.has(one) ? plan.get(namespace) : undefined);
         }
-      made = isDone && made !== undefined ? plan : undefined;
+      made = isDone && made !== undefined ? reached : undefined;
     }
     throw new Unavailable('network-not-as-planned', { cause: failure });
   }
@@ -131,7 +132,7 @@ export class NetworkKernel {
     const there = new Set([MACHINE, ...(await this.#options.list())]);
     const known = stillThere(made, plan, there);
     if (doubted.size === 0) return { state: known, unread: new Set() };
-    const { state, unread } = await this.read(plan, doubted);
+    const { state, unread } = await this.read(plan, doubted.union(neverSeen(made, plan, there)));
     return { state: new Map([...without(known, unread), ...state]), unread };
   }
 
@@ -263,6 +264,16 @@ function stillThere(made: NodePlan, plan: NodePlan, there: ReadonlySet<string>):
   const isLeft = (link: Link) => leadsTo(link).every((namespace) => made.has(namespace) && there.has(namespace));
   const names = [...new Set([...made.keys(), ...plan.keys()])].filter((name) => there.has(name));
   return new Map(names.map((name) => [name, withoutLinks(made.get(name) ?? [], isLeft)]));
+}
+
+/**
+ * The namespaces that came since the last plan was made, and those that are to be linked to them. An engine may have put a link there: with one of
+ * its ends read and the other taken for missing, it would be deleted as broken.
+ */
+function neverSeen(made: NodePlan, plan: NodePlan, there: ReadonlySet<string>): ReadonlySet<string> {
+  const isNew = (namespace: string) => there.has(namespace) && !made.has(namespace);
+  const leadsToNew = (item: Item) => item.kind === 'link' && leadsTo(item).some(isNew);
+  return new Set([...plan].flatMap(([name, items]) => (isNew(name) || items.some(leadsToNew) ? name : [])));
 }
 
 /** The program of a batch, which reads the batch's text; `isForced`: goes on behind a line that fails. */

@@ -16,9 +16,9 @@ export interface MachineHoldOptions {
   readonly owner: string;
   /**
    * A file that is there as long as the machine forwards for us alone, with the links that it had when it did not. It goes with a restart of the
-   * machine, as its switches do.
+   * machine, as its switches do. Absent for who leaves the switch alone.
    */
-  readonly notePath: string;
+  readonly notePath?: string;
   /** Instead of that of all daemons. */
   readonly lockPath?: string;
   /** Instead of the machine's switch. */
@@ -45,7 +45,8 @@ export class MachineHold {
 
   /** Whether the machine passed nothing on until this daemon, or an earlier one in its place, needed it to. */
   get forwardsForUs(): boolean {
-    return existsSync(this.#options.notePath);
+    const { notePath } = this.#options;
+    return notePath !== undefined && existsSync(notePath);
   }
 
   /** To be called before anything is changed. Rejects with `networks-of-another-daemon`, or `network-not-as-planned`. */
@@ -92,6 +93,7 @@ export class MachineHold {
 
   async #noteClosedLinks(): Promise<void> {
     const { notePath } = this.#options;
+    if (notePath === undefined) return;
     if ((await readFile(this.#forwardingPath, 'latin1')).trim() === '0')
       await replaceFile(notePath, linksOfMachine().join('\n'));
     this.closedLinks = (await ifThere(notePath)).split('\n').filter((name) => name !== '');
@@ -107,7 +109,7 @@ export class MachineHold {
   async giveBack(): Promise<void> {
     const { notePath } = this.#options;
     this.closedLinks = [];
-    if (!this.forwardsForUs) return;
+    if (notePath === undefined || !this.forwardsForUs) return;
     if (!(await this.#doOthersForward())) await writeFile(this.#forwardingPath, '0');
     await rm(notePath);
   }

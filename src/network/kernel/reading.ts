@@ -1,4 +1,4 @@
-import { deviceOf, type Item, type Link, type Setting, type Wireguard } from '../plan/items.ts';
+import { deviceOf, type Item, type Link, type Setting, textOf, type Wireguard } from '../plan/items.ts';
 import { FAMILIES, type RuleSet, type TableFamily, tableOf } from '../plan/rules.ts';
 import { listed } from './listing.ts';
 
@@ -20,11 +20,26 @@ export function readingScript(planned: readonly Item[]): string {
     ...FAMILIES.map(tableOf).map(
       (table) => `case $tables in *'${table}'*) nft -j list table ${table} 2> /dev/null || echo ;; *) echo ;; esac`,
     ),
-    ...tunnelsOf(planned).map(
-      ({ name }) => `echo "$(wg show ${name} listen-port) $(wg show ${name} allowed-ips | tr '\\t\\n' ' ,')"`,
-    ),
-    '',
+    tunnelsScript(planned),
   ].join('\n');
+}
+
+/** The part of it that tells of tunnels: for each a line with its port and its peers. */
+export function tunnelsScript(planned: readonly Item[]): string {
+  return tunnelsOf(planned)
+    .map(({ name }) => `echo "$(wg show ${name} listen-port) $(wg show ${name} allowed-ips | tr '\\t\\n' ' ,')"\n`)
+    .join('');
+}
+
+/** Whether what `tunnelsScript` wrote names the planned ports, and the planned peers and no others. */
+export function areTunnelsAsPlanned(text: string, planned: readonly Item[]): boolean {
+  const lines = text.split('\n');
+  const texts = (peers: readonly Item[]) => peers.map(textOf).sort().join();
+  return tunnelsOf(planned).every(({ name, port }, at) => {
+    const line = lines[at] ?? '';
+    const peers = planned.filter((item) => item.kind === 'peer' && item.device === name);
+    return Number.parseInt(line, 10) === port && texts(peersOf(name, line, planned)) === texts(peers);
+  });
 }
 
 /** As far as we read the lists of `ip` and `bridge`. */
@@ -60,6 +75,9 @@ interface ForwardingLine {
   readonly mac: string;
   readonly ifname: string;
   readonly dst?: string;
+  readonly state?: string;
+  /** A kernel that knows VLANs has each entry of a bridge once more with one. */
+  readonly vlan?: number;
 }
 
 export interface Reading {
@@ -86,7 +104,7 @@ export function itemsOf({ text, planned, isOurs, rulesOf }: Reading): readonly I
     ...listed<RouteLine>(routes4).flatMap((line) => routeOf(line, 4)),
     ...listed<RouteLine>(routes6).flatMap((line) => routeOf(line, 6)),
     ...listed<NeighbourLine>(neighbours).flatMap(neighbourOf),
-    ...listed<ForwardingLine>(forwarding).flatMap(forwardingOf),
+    ...forwardingsOf(listed<ForwardingLine>(forwarding)),
   ];
   const found = values.trim().split(' ');
   const switches = settings.map((setting, at) => {
@@ -108,11 +126,13 @@ function withoutMeters(listing: string): string {
   );
 }
 
-function settingsOf(planned: readonly Item[]): readonly Setting[] {
+/** The switches among these. */
+export function settingsOf(planned: readonly Item[]): readonly Setting[] {
   return planned.filter((item) => item.kind === 'setting');
 }
 
-function tunnelsOf(planned: readonly Item[]): readonly Wireguard[] {
+/** The ends of tunnels among these. */
+export function tunnelsOf(planned: readonly Item[]): readonly Wireguard[] {
   return planned.filter((item) => item.kind === 'link').filter((link) => link.type === 'wireguard');
 }
 
@@ -174,7 +194,18 @@ function neighbourOf({ dst: address, dev: device, lladdr: mac }: NeighbourLine):
   return mac === undefined ? [] : [{ kind: 'neighbour', device, address, mac }];
 }
 
-/** Of the two entries of an address, that of the device. */
-function forwardingOf({ mac, ifname: device, dst: node }: ForwardingLine): readonly Item[] {
-  return node === undefined ? [] : [{ kind: 'forwarding', device, mac, node }];
+/** Each has two entries, of which one may be missing: the bridge's go with the bridge, and can't be made before it. */
+function forwardingsOf(lines: readonly ForwardingLine[]): readonly Item[] {
+  const keyOf = ({ mac, ifname }: ForwardingLine) => `${mac} ${ifname}`;
+  const ofDevices = lines.filter(({ dst }) => dst !== undefined);
+  const ofBridge = lines.filter(
+    ({ dst, state, vlan }) => dst === undefined && vlan === undefined && state === 'static',
+  );
+  const [inDevices, inBridge] = [new Set(ofDevices.map(keyOf)), new Set(ofBridge.map(keyOf))];
+  const item = ({ mac, ifname: device, dst: node = '' }: ForwardingLine) =>
+    ({ kind: 'forwarding', device, mac, node }) as const;
+  return [
+    ...ofDevices.map((line): Item => (inBridge.has(keyOf(line)) ? item(line) : { ...item(line), only: 'device' })),
+    ...ofBridge.filter((line) => !inDevices.has(keyOf(line))).map((line): Item => ({ ...item(line), only: 'bridge' })),
+  ];
 }

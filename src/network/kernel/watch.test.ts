@@ -19,6 +19,7 @@ async function setUp() {
       monitors.push(data);
       return () => undefined;
     },
+    switches: { has: () => false, open: async () => new Map() },
     run: async () => '[{"nsid":0,"name":"r-net-demo"},{"nsid":1,"name":"r-web1"},{"nsid":2}]',
     onDamage: (namespaces) => looks.push(namespaces),
   });
@@ -51,6 +52,7 @@ test.each([
   ['r-net-demo', '[nsid 0]Deleted default via 169.254.255.1 dev eth0 onlink '],
   ['r-net-demo', '[nsid 0]10.0.1.4 dev eth0 FAILED '],
   ['r-net-demo', '[nsid 0]Deleted 192.0.2.2 dev eth0 lladdr 02:42:0a:00:01:04 NOARP PERMANENT '],
+  ['r-net-demo', '[nsid 0]Deleted dev eth0 lladdr 02:42:0a:00:01:04 NOARP '],
   ['r-web1', '[nsid 1]default via 10.0.1.77 dev eth0 onlink '],
   ['', '[nsid current]inet all forwarding off '],
   ['', '[nsid current]Deleted 10.0.1.0/24 via 169.254.255.2 dev ruche.demo onlink '],
@@ -68,6 +70,8 @@ test('what is as planned in the end, or is planned by nobody, is none', async ()
     '[nsid 0]3: br0: <BROADCAST,MULTICAST,UP,LOWER_UP> mtu 1450 qdisc noqueue state UP group default \\    link/ether',
     '[nsid 0]Deleted default via 169.254.255.1 dev eth0 onlink ',
     '[nsid 0]default via 169.254.255.1 dev eth0 onlink ',
+    '[nsid 0]Deleted dev eth0 lladdr 02:42:0a:00:01:04 NOARP ',
+    '[nsid 0]dev eth0 lladdr 02:42:0a:00:01:04 NOARP ',
     '[nsid 0]10.0.1.3 dev br0 lladdr 02:42:0a:00:01:03 STALE ',
     '[nsid 2]Deleted default via 172.17.0.1 dev eth0 ',
     '[nsid current]Deleted 10.9.0.0/16 via 192.0.2.7 dev eth0 ',

@@ -4,7 +4,9 @@ import { MACHINE } from '../plan/names.ts';
 import type { NodePlan } from '../plan/plan.ts';
 import { eventOf, toldOf } from './events.ts';
 import type { RunOnText } from './kernel.ts';
+import { Patrol } from './patrol.ts';
 import { changesByOthers, RULES_MONITOR } from './rule-events.ts';
+import type { Switches } from './switches.ts';
 
 /** Runs a program that goes on; calls back for what it writes, and once when it has ended by itself. Gives what ends it. */
 export type Follow = (
@@ -24,6 +26,7 @@ const MONITOR = ['ip', '-o', 'monitor', 'all-nsid', 'link', 'address', 'route', 
 
 export interface KernelWatchOptions {
   readonly follow: Follow;
+  readonly switches: Switches;
   readonly run: RunOnText;
   readonly clock: Clock;
   readonly log: { warn(facts: Readonly<Record<string, unknown>>, event: string): void };
@@ -32,11 +35,12 @@ export interface KernelWatchOptions {
 }
 
 /**
- * Hears from the kernel when something that is planned changes, whoever did it: as long as nothing does, it costs nothing. What we change
- * ourselves is as planned in the end, and no damage.
+ * Hears from the kernel when something that is planned changes, whoever did it. What we change ourselves is as planned in the end, and no
+ * damage. What the kernel does not tell of is left to a `Patrol`, whose rounds are all the work there is as long as nothing changes.
  */
 export class KernelWatch {
   readonly #options: KernelWatchOptions;
+  readonly #patrol: Patrol;
   #plan: NodePlan = new Map();
   /** By namespace: how each subject is told of while it is as planned. Made when the first event of a namespace comes. */
   readonly #told = new Map<string, ReadonlyMap<string, string | undefined>>();
@@ -52,6 +56,7 @@ export class KernelWatch {
 
   constructor(options: KernelWatchOptions) {
     this.#options = options;
+    this.#patrol = new Patrol(options);
   }
 
   /** From now on this is planned, and in the making until `attend`: nothing is damage as long as we are at it ourselves. */
@@ -59,6 +64,7 @@ export class KernelWatch {
     this.#plan = plan;
     this.#told.clear();
     this.#isChanging = true;
+    this.#patrol.expect(plan);
     if (this.#programs.size > 0) return;
     const onLost = () => {
       this.#lostRules = 'crossings';
@@ -72,6 +78,7 @@ export class KernelWatch {
   async attend(): Promise<void> {
     const { run, log } = this.#options;
     this.#isChanging = false;
+    this.#patrol.attend();
     this.#lookSoon();
     const known = new Set([MACHINE, ...this.#namespaces.values()]);
     const lines = [...this.#plan.keys()].filter((name) => !known.has(name)).map((name) => `netns set ${name} auto\n`);
@@ -93,6 +100,7 @@ export class KernelWatch {
   }
 
   close(): void {
+    this.#patrol.close();
     for (const cancel of this.#programs.values()) cancel();
     this.#programs.clear();
     this.#cancelLook?.();
@@ -138,7 +146,7 @@ export class KernelWatch {
   #plannedIn(namespace: string): ReadonlyMap<string, string | undefined> {
     const known = this.#told.get(namespace);
     if (known !== undefined) return known;
-    const told = (this.#plan.get(namespace) ?? []).flatMap((item) => toldOf(item) ?? []);
+    const told = (this.#plan.get(namespace) ?? []).flatMap(toldOf);
     const planned = new Map<string, string | undefined>();
     const ambiguous = new Set<string>();
     for (const { subject, now } of told) {

@@ -153,11 +153,12 @@ function target({ to, family }: Route): string {
 }
 
 /** Two entries: the device's own says to which node, the bridge's that it is behind this device. */
-function forwarding({ mac, device, node }: Forwarding, verb: string, own = '', bridge = ''): readonly Command[] {
-  return [
-    { program: 'bridge', line: `fdb ${verb} ${mac} dev ${device} dst ${node} self${own}` },
-    { program: 'bridge', line: `fdb ${verb} ${mac} dev ${device} master${bridge}` },
+function forwarding({ mac, device, node, only }: Forwarding, verb: string, own = '', bridge = ''): readonly Command[] {
+  const entries = [
+    ...(only === 'bridge' ? [] : [`dst ${node} self${own}`]),
+    ...(only === 'device' ? [] : [`master${bridge}`]),
   ];
+  return entries.map((entry) => ({ program: 'bridge', line: `fdb ${verb} ${mac} dev ${device} ${entry}` }));
 }
 
 /** One that this kernel does not have needs no turning. */

@@ -20,6 +20,17 @@ test('those of tasks that live, of nodes, and of networks that are new or gone a
   const withoutNode = knownNetworks(demoNetwork({ remote: [] }));
   expect(endedConnections(known, known)).toEqual([]);
   expect(endedConnections(known, other)).toEqual([]);
-  expect(endedConnections(undefined, known)).toEqual([]);
   expect(endedConnections(knownNetworks(demoNetwork()), withoutNode)).toEqual([]);
+});
+
+test('at the beginning those alone end that were translated to or from the port of networks', () => {
+  expect(
+    endedConnections(undefined, knownNetworks(demoNetwork({ remote }))).map(({ text }) => text),
+  ).toMatchInlineSnapshot(`
+    [
+      "conntrack -D -f ipv4 -p udp --reply-port-src 4789 --dst-nat > /dev/null 2>&1 || :
+    conntrack -D -f ipv4 -p udp --reply-port-dst 4789 --src-nat > /dev/null 2>&1 || :
+    ",
+    ]
+  `);
 });

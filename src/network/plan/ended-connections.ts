@@ -33,7 +33,7 @@ export function endedConnections(before: KnownNetworks | undefined, after: Known
     if (!servedPorts(network).isSubsetOf(servedPorts(was)))
       forget(sandbox, [`${forgetting(endsOf(network).sandbox)} -p udp`]);
   }
-  forget(MACHINE, misledDatagrams(before, after));
+  forget(MACHINE, [...misledDatagrams(before, after), ...beforeDataPath(before, after)]);
   return [...lines].flatMap(([namespace, commands]) => batch('sh', namespace, commands));
 }
 
@@ -58,6 +58,13 @@ function misledDatagrams(before: KnownNetworks | undefined, after: KnownNetworks
     // Where it led nowhere the machine itself had them. Those that an earlier daemon led on, and those to other machines, go on.
     return was === undefined ? `for own in $(${OWN_ADDRESSES}); do ${toPort} -r $own; done` : `${toPort} --dst-nat`;
   });
+}
+
+/** Those that were translated to or from the port of networks before there were rules for it, which judge first packets alone. */
+function beforeDataPath(before: KnownNetworks | undefined, { members, dataPath }: KnownNetworks): readonly string[] {
+  if (members.length === 0 || (before?.members.length ?? 0) > 0) return [];
+  const all = `conntrack -D -f ${isIpv4(dataPath.address) ? 'ipv4' : 'ipv6'} -p udp`;
+  return [`${all} --reply-port-src ${dataPath.port} --dst-nat`, `${all} --reply-port-dst ${dataPath.port} --src-nat`];
 }
 
 const OWN_ADDRESSES = `ip -o -4 address | sed -nE '/ ${LINK_PREFIX}/!s/.* inet ([0-9.]+).*/\\1/p'`;

@@ -1,7 +1,7 @@
 import { macOf, parseAddress } from '../../model/index.ts';
 import type { KnownNetwork, LocalTask } from './known.ts';
 import { bare, isIpv4, PORT_PREFIX, portOf } from './names.ts';
-import type { RuleSet } from './rules.ts';
+import { busy, type RuleSet } from './rules.ts';
 import { NAME_SERVER } from './uplink.ts';
 
 /**
@@ -16,11 +16,11 @@ export function frameRules({ tasks, remote, published }: KnownNetwork): RuleSet 
     sets: new Map([
       [
         'tasks',
-        {
+        busy({
           kind: 'map',
           type: 'ifname : verdict',
-          elements: ['"vx0" : accept', ...tasks.map(({ id }) => `"${portOf(id)}" : goto ${chainOf(id)}`)],
-        },
+          elements: tasks.map(({ id }) => `"${portOf(id)}" : goto ${chainOf(id)}`),
+        }),
       ],
       ...(isApart
         ? [['nodes', { kind: 'set', type: 'ipv4_addr', elements: nodes.filter(isIpv4).map(bare) }] as const]
@@ -31,6 +31,7 @@ export function frameRules({ tasks, remote, published }: KnownNetwork): RuleSet 
         'from_tasks',
         [
           'type filter hook prerouting priority -300;',
+          'iifname "vx0" accept',
           'iifname vmap @tasks',
           // A port of which nothing is known yet.
           `iifname "${PORT_PREFIX}*" drop`,

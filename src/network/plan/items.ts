@@ -77,6 +77,8 @@ export interface Forwarding {
   readonly device: string;
   readonly mac: string;
   readonly node: string;
+  /** Never planned: of its two entries only this one is there. That of the bridge names no node. */
+  readonly only?: 'device' | 'bridge';
 }
 
 /** A switch of the namespace below /proc/sys/net. */
@@ -139,7 +141,7 @@ export function textOf(item: Item): string {
     case 'neighbour':
       return `${keyOf(item)} at ${item.mac}`;
     case 'forwarding':
-      return `${keyOf(item)} to ${item.node}`;
+      return `${keyOf(item)} to ${item.node}${item.only === undefined ? '' : ` in the ${item.only} alone`}`;
     case 'setting':
       return `${keyOf(item)} = ${item.value}`;
     case 'peer':

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import type { NetworkFact, NetworkId, NodeId, ServiceId, TaskId } from '../../model/index.ts';
 import { knownNetworks } from './knowledge.ts';
+import { NO_VXLAN } from './known.ts';
 
 const Network = 'demo' as NetworkId;
 const none = { alone: new Map(), hostPorts: new Map() };
@@ -35,7 +36,6 @@ test('packets are as large as the data path of every node carries, unless the us
   expect(mtus(network, node(1, 9000), node(2, 9000))).toEqual([8950, 8950]);
   expect(mtus(network, node(1, 9000), node(2, 1400))).toEqual([1350, 1350]);
   expect(mtus(network, node(1, 9000), node(2))).toEqual([1450, 1450]);
-  expect(mtus({ ...network, MTU: 1200 }, node(1, 9000), node(2, 9000))).toEqual([1200, 1200]);
   // Told by managers where a node does not know all others.
   expect(mtus({ ...network, DataPathMTU: 1500 }, node(1, 9000), node(2, 9000))).toEqual([1450, 1450]);
 });
@@ -63,4 +63,13 @@ test('a task whose first network has IPv6 alone goes out, and asks for names, th
   ];
   const { networks } = knownNetworks(facts, { owner: 'r', nodeId }, none);
   expect(networks.map(({ tasks }) => tasks[0]?.isWayOut)).toEqual([false, true]);
+});
+
+test('the MTU of the option is that of the way between nodes, as in Swarm, and leaves tasks what their addresses need', () => {
+  const chosen = (MTU: number, more = {}) => mtus({ ...network, MTU, ...more }, node(1, 9000), node(2, 9000))[0];
+  expect(chosen(1450)).toBe(1400);
+  expect(chosen(1450, { Encrypted: true })).toBe(1300);
+  expect(chosen(1300, { Subnets: ['10.0.1.0/24', 'fd00::/64'] })).toBe(1280);
+  expect(chosen(68)).toBe(68);
+  expect(chosen(1450, { VxlanID: NO_VXLAN })).toBe(1450);
 });

@@ -1,8 +1,10 @@
 import {
   DEFAULT_DATA_PATH_PORT,
+  MTUS,
   type NetworkFact,
   type NetworkFacts,
   type NetworkId,
+  type NodeEnd,
   type NodeId,
   type NodeInNetwork,
   type ServiceInNetwork,
@@ -67,6 +69,15 @@ export function ownTasks(facts: ReadonlyMap<string, NetworkFact>, nodeId: NodeId
   return [...facts.values()].filter((fact) => fact.Kind === 'task').filter(({ NodeID }) => NodeID === nodeId);
 }
 
+/** The networks in which a node has addresses of its own. */
+export function ownEnds(facts: ReadonlyMap<string, NetworkFact>, nodeId: NodeId): readonly NodeEnd[] {
+  return [...facts.values()].flatMap((fact) => {
+    if (fact.Kind !== 'node' || fact.ID !== nodeId || fact.Addresses.length === 0) return [];
+    const network = facts.get(fact.Network);
+    return network?.Kind === 'network' ? [{ network, addresses: fact.Addresses }] : [];
+  });
+}
+
 function placeOf({ ID, Interface, Addresses: [first = ''] }: TaskInNetwork, { owner, places }: Self): ContainerPlace {
   return places?.get(bare(first)) ?? { namespace: namespaceOf(owner, ID), interface: Interface };
 }
@@ -94,9 +105,11 @@ export function knownNetworks(facts: Iterable<NetworkFact>, self: Self, own: Own
       ? []
       : [known(network, rest, self, ways)],
   );
-  const alone = [...own.alone].map(
-    ([id, address]): AloneTask => ({ id, namespace: namespaceOf(self.owner, id), address }),
-  );
+  // One that began while its machine had no nft moves into its network.
+  const joined = new Set(networks.flatMap(({ tasks }) => tasks.map(({ id }) => id)));
+  const alone = [...own.alone]
+    .filter(([id]) => !joined.has(id))
+    .map(([id, address]): AloneTask => ({ id, namespace: namespaceOf(self.owner, id), address }));
   // That of the cluster.
   const port = all.find(({ network }) => network !== undefined)?.network?.DataPathPort ?? DEFAULT_DATA_PATH_PORT;
   return {
@@ -185,6 +198,9 @@ function known(
     ...nodes.map(({ DataPathMTU = USUAL_DATA_PATH_MTU }) => DataPathMTU),
   );
   const vxlan = nodes.every(({ DataPathAddr }) => isIpv4(DataPathAddr)) ? VXLAN_OVERHEAD : VXLAN6_OVERHEAD;
+  // As in Swarm what the user chose is what the way between nodes carries. Below the least a kernel takes no address.
+  const overhead = Encrypted ? TUNNEL_OVERHEAD : vxlan;
+  const leastMtu = subnets.every(isIpv4) ? MTUS.least4 : MTUS.least6;
   const isOwn = ({ NodeID }: TaskInNetwork) => NodeID === nodeId;
   const ownBackends = (service: ServiceInNetwork) => backends(service, isOwn);
   const local = tasks.filter(isOwn);
@@ -197,7 +213,7 @@ function known(
     id,
     vxlanId,
     subnets,
-    mtu: MTU ?? carried - (Encrypted ? TUNNEL_OVERHEAD : vxlan),
+    mtu: vxlanId === NO_VXLAN && MTU !== undefined ? MTU : Math.max(leastMtu, (MTU ?? carried) - overhead),
     isInternal,
     own: nodes.find(({ ID }) => ID === nodeId)?.Addresses ?? [],
     tasks: local.map((task): LocalTask => {

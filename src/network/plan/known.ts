@@ -1,4 +1,5 @@
 import type { Balance, NetworkId, PortConfig, ServiceId, TaskId, TunnelKey } from '../../model/index.ts';
+import type { Relay } from '../ports/ways.ts';
 
 export type Protocol = 'tcp' | 'udp' | 'sctp';
 
@@ -26,12 +27,21 @@ export interface KnownNetworks {
   readonly reached?: readonly string[];
   /** Links between which the machine passed nothing on before it had networks. */
   readonly closedLinks?: readonly string[];
+  /** Whether rules of others judge what the machine itself sends or takes: they may ask to which connection it belongs. */
+  readonly hasFirewall?: boolean;
   /** Of the kernel. */
   readonly lacksTproxy?: boolean;
+  /** Only without nft: whither the ports lead that all nodes publish. */
+  readonly relay?: Relay;
 }
 
-export function hasNetworks({ networks, alone, isReady }: KnownNetworks): boolean {
-  return networks.length + alone.length > 0 || isReady === true;
+export function hasNetworks(known: KnownNetworks): boolean {
+  return known.networks.length + known.alone.length + relayedPorts(known).length > 0 || known.isReady === true;
+}
+
+/** Those such as `tcp/8080` that all nodes publish, where the kernel does not lead them. */
+export function relayedPorts({ relay }: KnownNetworks): readonly string[] {
+  return Object.keys(relay?.ports ?? {});
 }
 
 /** What the node itself decided for its tasks. */
@@ -150,4 +160,9 @@ export interface KnownService extends Spread {
   readonly id: ServiceId;
   /** Its addresses in the network; none where its name leads to its tasks themselves. */
   readonly vips: readonly string[];
+}
+
+/** Whether the machine has a link on which tasks ask it for names. */
+export function hasLinks({ alone, networks }: KnownNetworks): boolean {
+  return alone.length > 0 || networks.some(({ own }) => own.length > 0);
 }

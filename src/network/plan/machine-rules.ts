@@ -1,9 +1,9 @@
 import { ALONE_ADDRESSES, ALONE_SUBNET } from './alone.ts';
-import { dataPathChains, PASSED_TO_DATA_PATH } from './data-path-rules.ts';
+import { dataPathRules, PASSED_TO_DATA_PATH } from './data-path-rules.ts';
 import { QUESTIONS } from './frames.ts';
 import type { HostPort, KnownNetwork, KnownNetworks } from './known.ts';
 import { ALONE_PREFIX, isIpv4, LINK_PREFIX, uplinkOf } from './names.ts';
-import type { NftSet, RuleSet } from './rules.ts';
+import { busy, type NftSet, type RuleSet } from './rules.ts';
 import { isEncrypted } from './tunnels.ts';
 import { endsOf, NAME_SERVER } from './uplink.ts';
 
@@ -27,7 +27,9 @@ export function machineRules({
   hostPorts,
   publishAddresses = [],
   closedLinks = [],
+  hasFirewall = false,
 }: KnownNetworks): RuleSet {
+  const { arriving, leaving, chains } = dataPathRules({ dataPath, members, hasFirewall });
   const outward = networks.filter(({ isInternal, own }) => !isInternal && own.length > 0);
   const subnets = [ALONE_SUBNET, ...outward.flatMap((network) => network.subnets).filter(isIpv4)];
   const encrypted = networks.filter(isEncrypted).flatMap((network) => network.subnets);
@@ -39,12 +41,14 @@ export function machineRules({
   return {
     family: 'inet',
     sets: new Map([
-      ['members4', set('ipv4_addr', members.filter(isIpv4))],
+      ['members4', busy(set('ipv4_addr', members.filter(isIpv4)))],
       [
         'members6',
-        set(
-          'ipv6_addr',
-          members.filter((address) => !isIpv4(address)),
+        busy(
+          set(
+            'ipv6_addr',
+            members.filter((address) => !isIpv4(address)),
+          ),
         ),
       ],
       ['subnets', set('ipv4_addr; flags interval', subnets)],
@@ -56,7 +60,7 @@ export function machineRules({
       ['host_ports', map('inet_proto . inet_service : verdict', toHostPorts)],
     ]),
     chains: new Map([
-      ...dataPathChains({ dataPath, members }),
+      ...chains,
       [
         'way_in',
         [
@@ -80,8 +84,11 @@ export function machineRules({
           : [`iifname "${LINK_PREFIX}*" oifname != "${LINK_PREFIX}*" ip daddr @encrypted drop`],
       ],
       ['way_out', ['type nat hook postrouting priority srcnat;', ...hiddenClients(mesh)]],
-      // Every packet of the machine meets these two chains: they are one comparison for all that does not come from networks.
-      ['names_in', ['type filter hook prerouting priority raw;', `iifname "${LINK_PREFIX}*" goto from_networks`]],
+      // Every packet of the machine meets these two chains: they are two comparisons for all that does not come from networks.
+      [
+        'arriving',
+        ['type filter hook prerouting priority raw;', `iifname "${LINK_PREFIX}*" jump from_networks`, ...arriving],
+      ],
       [
         'from_networks',
         [
@@ -92,7 +99,7 @@ export function machineRules({
         ],
       ],
       ['from_alone', fromAlone],
-      ['names_out', ['type filter hook output priority raw;', `ip saddr ${NAME_SERVER} goto answers`]],
+      ['leaving', ['type filter hook output priority raw;', ...leaving, `ip saddr ${NAME_SERVER} goto answers`]],
       // Without noting connections: half a minute of questions would fill the machine's table of them.
       [
         'questions',

@@ -3,7 +3,7 @@ import { targetText } from './balance.ts';
 import type { Item } from './items.ts';
 import type { KnownNetwork, PublishedPort } from './known.ts';
 import { bare, isIpv4 } from './names.ts';
-import type { NftSet, RuleSet } from './rules.ts';
+import { busy, type NftSet, type RuleSet } from './rules.ts';
 import { endsOf } from './uplink.ts';
 
 /** In the mark of a connection that came in through another node: the bits below say which. */
@@ -97,31 +97,35 @@ export function meshRules(network: KnownNetwork): readonly RuleSet[] {
       ...published.map((port) => [chainOf(port), portRules(port)] as const),
     ]),
   };
-  const answers: RuleSet = {
+  return [packets, waysBack(nodes)];
+}
+
+/** Answers that are about to leave for the machine go to the node through which their connection came. */
+function waysBack(nodes: readonly (readonly string[])[]): RuleSet {
+  const ways = nodes.flatMap((node) =>
+    node.filter(isIpv4).map((address) => ({ mark: hex(markOf(node)), address: bare(address) })),
+  );
+  const elements = ways.map(({ mark }) => `${mark} : goto to_${mark}`);
+  return {
     family: 'netdev',
-    sets: new Map([
-      [
-        'nodes',
-        map(
-          'mark : ipv4_addr',
-          nodes.flatMap((node) => node.filter(isIpv4).map((one) => `${hex(markOf(node))} : ${bare(one)}`)),
-        ),
-      ],
-    ]),
-    chains: new Map([
+    sets: new Map([['nodes', busy({ kind: 'map', type: 'mark : verdict', elements })]]),
+    chains: new Map<string, readonly string[]>([
       [
         'way_back',
         [
           'type filter hook egress device "gw" priority 0;',
           `meta mark & ${hex(OTHER_NODE)} == 0 accept`,
-          'fwd ip to meta mark map @nodes device "br0"',
+          'meta mark vmap @nodes',
           // The node is gone.
           'drop',
         ],
       ],
+      // With a mark the way to the node would be looked for anew for each packet, and by what the machine's own rules make of that mark.
+      ...ways.map(
+        ({ mark, address }) => [`to_${mark}`, [`meta mark set 0 fwd ip to ${address} device "br0"`]] as const,
+      ),
     ]),
   };
-  return [packets, answers];
 }
 
 /**

@@ -18,8 +18,8 @@ test('a node with a task has a sandbox for its network, and a table of who is wh
       set closed_links { type ifname; }
       set encrypted { type ipv4_addr; flags interval; }
       map host_ports { type inet_proto . inet_service : verdict; }
-      set members4 { type ipv4_addr; elements = { 192.0.2.1, 192.0.2.2 }; }
-      set members6 { type ipv6_addr; }
+      set members4 { type ipv4_addr; size 256; elements = { 192.0.2.1, 192.0.2.2 }; }
+      set members6 { type ipv6_addr; size 256; }
       set published { type inet_proto . inet_service; }
       set relayed { type inet_proto . inet_service; }
       set subnets { type ipv4_addr; flags interval; elements = { 10.0.1.0/24, 169.254.0.0/17 }; }
@@ -27,9 +27,20 @@ test('a node with a task has a sandbox for its network, and a table of who is wh
         udp sport 10053 udp sport set 53 notrack
         tcp sport 10053 tcp sport set 53 notrack
       }
-      chain data_path {
-        type filter hook input priority filter - 1;
+      chain arriving {
+        type filter hook prerouting priority raw;
+        iifname "ruche.*" jump from_networks
+        meta l4proto udp goto datagrams
+      }
+      chain containers_leaving {
+        type nat hook postrouting priority srcnat - 1;
+        meta l4proto udp iifname "ruche.*" oifname != "ruche.*" ip saddr != @members4 jump from_other_ports
+        meta l4proto udp iifname "docker0" oifname != "ruche.*" ip saddr != @members4 jump from_other_ports
+        meta l4proto udp iifname "br-*" oifname != "ruche.*" ip saddr != @members4 jump from_other_ports
+      }
+      chain datagrams {
         udp dport 4789 goto from_nodes
+        udp sport 4789 jump not_forged
       }
       chain from_alone {
         meta nfproto ipv6 drop
@@ -42,20 +53,30 @@ test('a node with a task has a sandbox for its network, and a table of who is wh
         ip daddr 127.0.0.0/8 drop
       }
       chain from_nodes {
-        iifname "docker0" fib saddr . iif oif missing drop
-        iifname "br-*" fib saddr . iif oif missing drop
-        ip daddr 192.0.2.1 ip saddr @members4 accept
-        drop
+        iifname "docker0" ip daddr 192.0.2.1 fib saddr . iif oif missing drop
+        iifname "br-*" ip daddr 192.0.2.1 fib saddr . iif oif missing drop
+        ip daddr 192.0.2.1 ip saddr @members4 notrack accept
+        fib daddr type { local, broadcast, multicast, anycast } drop
       }
-      chain names_in {
-        type filter hook prerouting priority raw;
-        iifname "ruche.*" goto from_networks
+      chain from_other_ports {
+        meta l4proto udp ip daddr @members4 masquerade to :49408-65535
+        meta l4proto udp udp sport 4789-4791 masquerade to :49408-65535
       }
-      chain names_out {
+      chain leaving {
         type filter hook output priority raw;
+        udp dport 4789 ip saddr 192.0.2.1 notrack accept
         ip saddr 169.254.255.53 goto answers
       }
+      chain led_to_data_path {
+        type nat hook input priority 100;
+        udp dport 4789 jump from_nodes
+        udp dport 4789 drop
+      }
       chain never_in_the_clear {
+      }
+      chain not_forged {
+        iifname "docker0" fib saddr . iif oif missing drop
+        iifname "br-*" fib saddr . iif oif missing drop
       }
       chain passed_to_data_path {
         ip daddr @members4 jump passed_to_nodes
@@ -63,10 +84,9 @@ test('a node with a task has a sandbox for its network, and a table of who is wh
       }
       chain passed_to_nodes {
         iifname "ruche.*" drop
-        iifname "docker0" fib saddr . iif oif missing drop
-        iifname "br-*" fib saddr . iif oif missing drop
-        iifname "docker0" oifname != "docker0" oifname != "br-*" ip saddr != @members4 drop
-        iifname "br-*" oifname != "docker0" oifname != "br-*" ip saddr != @members4 drop
+        jump not_forged
+        iifname "docker0" ip saddr != @members4 fib daddr . iif oif missing drop
+        iifname "br-*" ip saddr != @members4 fib daddr . iif oif missing drop
       }
       chain published_over_ipv6 {
         type nat hook input priority 100;
@@ -127,9 +147,10 @@ test('a node with a task has a sandbox for its network, and a table of who is wh
         "forwarding 02:42:0a:00:01:04 dev vx0 to 192.0.2.2",
         "neighbour 10.0.1.4 dev vx0 at 02:42:0a:00:01:04",
         "table bridge ruche_networks {
-      map tasks { type ifname : verdict; elements = { "tweb1" : goto from_web1, "vx0" : accept }; }
+      map tasks { type ifname : verdict; size 256; elements = { "tweb1" : goto from_web1 }; }
       chain from_tasks {
         type filter hook prerouting priority -300;
+        iifname "vx0" accept
         iifname vmap @tasks
         iifname "t*" drop
       }
@@ -218,14 +239,18 @@ test('a port of the machine alone leads to a task, which needs no network for it
       set closed_links { type ifname; }
       set encrypted { type ipv4_addr; flags interval; }
       map host_ports { type inet_proto . inet_service : verdict; elements = { tcp . 8080 : goto host_tcp_8080 }; }
-      set members4 { type ipv4_addr; }
-      set members6 { type ipv6_addr; }
+      set members4 { type ipv4_addr; size 256; }
+      set members6 { type ipv6_addr; size 256; }
       set published { type inet_proto . inet_service; }
       set relayed { type inet_proto . inet_service; elements = { tcp . 8080 }; }
       set subnets { type ipv4_addr; flags interval; elements = { 169.254.0.0/17 }; }
       chain answers {
         udp sport 10053 udp sport set 53 notrack
         tcp sport 10053 tcp sport set 53 notrack
+      }
+      chain arriving {
+        type filter hook prerouting priority raw;
+        iifname "ruche.*" jump from_networks
       }
       chain from_alone {
         meta nfproto ipv6 drop
@@ -240,11 +265,7 @@ test('a port of the machine alone leads to a task, which needs no network for it
       chain host_tcp_8080 {
         meta l4proto tcp dnat ip to 169.254.0.1:80
       }
-      chain names_in {
-        type filter hook prerouting priority raw;
-        iifname "ruche.*" goto from_networks
-      }
-      chain names_out {
+      chain leaving {
         type filter hook output priority raw;
         ip saddr 169.254.255.53 goto answers
       }

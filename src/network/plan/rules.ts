@@ -18,10 +18,22 @@ export interface NftSet {
   readonly elements: readonly string[];
 }
 
+/** Elements for which a busy set has room at least; it grows by doubling. */
+const LEAST_ROOM = 256;
+
+/** For one that every packet is looked up in: told how large it may get, the kernel takes a table of that size, which is faster than one that grows. */
+export function busy(set: NftSet): NftSet {
+  const room = 2 ** Math.ceil(Math.log2(Math.max(LEAST_ROOM, set.elements.length)));
+  return { ...set, type: `${set.type}; size ${room}` };
+}
+
 /** We have one of each family in a namespace. */
 export function tableOf(family: TableFamily): string {
   return `${family} ruche_networks`;
 }
+
+/** Is there while `ruche network doctor` follows packets. */
+export const DOCTOR_TABLE = 'inet ruche_doctor';
 
 /** A chain without rules that each of our transactions adds, or adds again: by it they are told from those of others. */
 export const SIGNATURE = 'by_ruche';
@@ -80,7 +92,7 @@ function changeLines(before: RuleSet | undefined, after: RuleSet): readonly stri
     ...changed.filter(([name]) => !before.chains.has(name)).map(([name]) => `add chain ${table} ${name}`),
     ...changed.flatMap(([name, rules]) => [
       ...(before.chains.has(name) ? [`flush chain ${table} ${name}`] : []),
-      ...rules.map((rule) => `add rule ${table} ${name} ${rule}`),
+      ...rules.slice(isHooked(rules) ? 1 : 0).map((rule) => `add rule ${table} ${name} ${rule}`),
     ]),
     ...[...after.sets].flatMap(([name, set]) =>
       elementLines(`add element ${table} ${name}`, extra(set, before.sets.get(name))),
@@ -89,12 +101,12 @@ function changeLines(before: RuleSet | undefined, after: RuleSet): readonly stri
   ];
 }
 
-/** Whether only elements and chains without a hook differ. The rest changes with the version, or as a task comes into the network of published ports. */
+/** Whether the sets and the hooks are the same. They change with the version, as a busy set grows, or as a task comes into the network of published ports. */
 function hasSameFrame(before: RuleSet, after: RuleSet): boolean {
   const frame = ({ sets, chains }: RuleSet) =>
     [
       ...[...sets].map(([name, { kind, type }]) => `${kind} ${name} ${type}`),
-      ...[...chains].filter(([, rules]) => isHooked(rules)).map(([name, rules]) => `${name} ${rules.join('\n')}`),
+      ...[...chains].filter(([, rules]) => isHooked(rules)).map(([name, rules]) => `${name} ${rules[0]}`),
     ]
       .sort()
       .join('\n');

@@ -101,3 +101,8 @@ test('an address follows from its key', () => {
   expect(tunnelAddress('AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=')).toBe('fd00::');
   expect(tunnelAddress('/////////////////////////////////////////wE=')).toBe('fdff:ffff:ffff:ffff:ffff:ffff:ffff:ffff');
 });
+
+test('the tunnel of a narrow network is as wide as its addresses need', () => {
+  const narrow = { ...knownNetworks(demoNetwork({ mtu: 1150, peers })), tunnels: [own(0)] };
+  expect(textsOf(narrow)?.[0]).toContain('wireguard mtu 1280 ');
+});

@@ -1,4 +1,4 @@
-import { formatAddress } from '../../model/index.ts';
+import { formatAddress, MTUS } from '../../model/index.ts';
 import type { Item, Peer } from './items.ts';
 import type { KnownNetwork, KnownNetworks, OwnTunnel, TunnelPeer } from './known.ts';
 import { LINK_PREFIX } from './names.ts';
@@ -30,7 +30,8 @@ export function isEncrypted({ peers }: Pick<KnownNetwork, 'peers'>): boolean {
 /** What it holds: this node's ends, and the nodes that share an encrypted network with it. */
 export function tunnelItems({ dataPath, networks, tunnels = [] }: KnownNetworks): readonly Item[] {
   const encrypted = networks.filter(isEncrypted);
-  const mtu = Math.max(...encrypted.map((network) => network.mtu)) + VXLAN6_OVERHEAD;
+  // Its addresses are of IPv6, which a narrower device loses.
+  const mtu = Math.max(MTUS.least6, ...encrypted.map((network) => network.mtu + VXLAN6_OVERHEAD));
   const own = new Set(tunnels.map(({ publicKey }) => publicKey));
   const peers = new Map(encrypted.flatMap((network) => network.peers ?? []).map((peer) => [peer.publicKey, peer]));
   const others = [...peers.values()].filter(({ publicKey }) => !own.has(publicKey));

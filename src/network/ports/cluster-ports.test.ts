@@ -17,7 +17,8 @@ const publishing = (...numbers: readonly number[]) => knownNetworks(demoNetwork(
 test('a port that a program of the machine has is not published there, until the program ends', async () => {
   const programs = new Set(['tcp/22']);
   const claims = new PortClaims(async (wanted) => [...wanted.keys()].filter((port) => programs.has(port)));
-  const ports = new ClusterPorts(claims);
+  const told: (readonly string[])[] = [];
+  const ports = new ClusterPorts(claims, (anew) => told.push(anew));
   const published = async (...numbers: readonly number[]) =>
     (await ports.claim(publishing(...numbers))).networks.flatMap((network) =>
       (network.published ?? []).map((one) => one.published),
@@ -29,4 +30,5 @@ test('a port that a program of the machine has is not published there, until the
   expect(ports.kept).toEqual([]);
   expect(await published(22)).toEqual([22]);
   expect([...claims.owners.keys()]).toEqual(['tcp/22']);
+  expect(told).toEqual([['tcp/22'], []]);
 });

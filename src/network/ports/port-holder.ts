@@ -5,6 +5,7 @@ import type { Clock } from '../../base/index.ts';
 import type { Duty, Held } from '../keeper/duty.ts';
 import { isIn, isIpv4 } from '../plan/names.ts';
 import { DatagramRelay } from './datagram-relay.ts';
+import { SctpPorts } from './sctp-ports.ts';
 import { relayStream } from './stream-relay.ts';
 import { type Place, placesFor, type Relay } from './ways.ts';
 
@@ -32,6 +33,7 @@ interface Holder {
  */
 export class PortHolder implements Duty {
   readonly #clock: Clock;
+  readonly #sctp: SctpPorts;
   /** By names such as `tcp/8080`, which are the same in every version. */
   readonly #held = new Map<string, Holder>();
   #addresses: readonly string[] = [];
@@ -39,7 +41,8 @@ export class PortHolder implements Duty {
   #nodes: ReadonlySet<string> = new Set();
   #turn = 0;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, sctp = new SctpPorts()) {
+    this.#sctp = sctp;
     this.#clock = clock;
   }
 
@@ -56,7 +59,7 @@ export class PortHolder implements Duty {
   /** Holds these ports from now on, and no others, and serves them at these addresses, or at all. Gives those that programs have. */
   async keep(ports: readonly string[], addresses: readonly string[] = []): Promise<readonly string[]> {
     this.#addresses = addresses;
-    const wanted = new Set(ports);
+    const wanted = new Set(ports.filter((name) => !isSctp(name)));
     for (const [name, holder] of this.#held)
       if (!wanted.has(name)) {
         holder.close();
@@ -64,7 +67,8 @@ export class PortHolder implements Duty {
       }
     const taken: string[] = [];
     for (const name of wanted) if (!this.#held.has(name) && !(await this.#open(name))) taken.push(name);
-    return taken;
+    const ofSctp = await this.#sctp.keep(ports.filter(isSctp).map(portOf));
+    return [...taken, ...ofSctp.map((port) => `sctp/${port}`)];
   }
 
   /** Nothing: which ports it holds it is told by `keep`. */
@@ -96,10 +100,11 @@ export class PortHolder implements Duty {
     }
   }
 
-  /** Connections go on until their clients have what they asked for. */
-  close(): undefined {
+  /** Connections go on until their clients have what they asked for. Ports of sctp can't be handed over: they are free when it resolves. */
+  close(): Promise<void> {
     for (const holder of this.#held.values()) holder.close();
     this.#held.clear();
+    return this.#sctp.close();
   }
 
   finish(): void {
@@ -121,8 +126,6 @@ export class PortHolder implements Duty {
 
   /** False where a program has the port. */
   async #open(name: string): Promise<boolean> {
-    // No socket of Node.js can be of sctp: nobody's port is taken, and none is held.
-    if (name.startsWith('sctp/')) return true;
     try {
       this.adopt(name, await (name.startsWith('udp/') ? openDatagrams(portOf(name)) : openStreams(portOf(name))));
       return true;
@@ -167,6 +170,10 @@ function plain(address: string): string {
 
 function isLoopback(address: string): boolean {
   return address === '::1' || address.startsWith('127.');
+}
+
+function isSctp(name: string): boolean {
+  return name.startsWith('sctp/');
 }
 
 function portOf(name: string): number {

@@ -99,7 +99,7 @@ export class RelayedPorts {
   async #keepOnce(): Promise<void> {
     const { clock, keeper, publishAddresses } = this.#options;
     await this.#findContainers();
-    const relay = relayOf(this.#facts.values(), this.#nodeId, (container) => this.#addresses.get(container));
+    const relay = relayOf(this.#facts.values(), this.#nodeId, ({ Container = '' }) => this.#addresses.get(Container));
     const ports = new Map(Object.entries(relay.ports));
     const wanted = { facts: new Map(), nodeId: this.#nodeId, ports, addresses: publishAddresses, relay };
     const before = this.#kept;

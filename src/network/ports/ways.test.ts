@@ -24,7 +24,7 @@ const service = (Mode: MeshMode): NetworkFact => ({
   ],
 });
 const tasks = [task(here, 1), task(there, 2), task(there, 3), task(here, 4, false)];
-const addressOf = (container: string) => ({ c1: '172.17.0.2' })[container];
+const addressOf = ({ Container = '' }) => ({ c1: '172.17.0.2' })[Container];
 
 test('a port leads to tasks of this node, and to the same port of others as often as they have tasks', () => {
   const own = [{ host: '172.17.0.2', port: 80 }];

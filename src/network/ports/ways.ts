@@ -21,11 +21,11 @@ export interface Relay {
   readonly nodes: readonly string[];
 }
 
-/** What follows from all that a node was told. `addressOf`: where it reaches its own containers, by what they call themselves. */
+/** What follows from all that a node was told. `addressOf`: where it reaches a task of its own. */
 export function relayOf(
   facts: Iterable<NetworkFact>,
   nodeId: NodeId,
-  addressOf: (container: string) => string | undefined,
+  addressOf: (task: TaskInNetwork) => string | undefined,
 ): Relay {
   const all = [...facts];
   const others = all.filter((fact) => fact.Kind === 'node').filter(({ ID }) => ID !== nodeId);
@@ -43,9 +43,7 @@ export function relayOf(
           return host === undefined ? [] : [{ host, port }];
         });
       ports[`${Protocol}/${PublishedPort}`] = {
-        own: places(TargetPort, ({ NodeID, Container }) =>
-          NodeID === nodeId ? addressOf(Container ?? '') : undefined,
-        ),
+        own: places(TargetPort, (task) => (task.NodeID === nodeId ? addressOf(task) : undefined)),
         others: Mode === 'local' ? [] : places(PublishedPort, ({ NodeID }) => addresses.get(NodeID)),
       };
     }
