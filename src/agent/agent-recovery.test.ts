@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { Refusal } from '../base/index.ts';
 import type { NetworkId, TaskId } from '../model/index.ts';
 import { AgentWorld, complete, increment, task, template, worldWith } from './agent-world.ts';
+import { noTaskNetwork } from './ports.ts';
 import { decodeState } from './state-format.ts';
 
 describe('ends of the process', () => {
@@ -42,6 +43,22 @@ describe('ends of the process', () => {
     await world.pass(10_000);
     expect(world.engine.containers().map(({ name }) => name)).toEqual(['web.1.t2']);
     expect(world.running()).toEqual(['web.1.t2']);
+  });
+
+  test('the namespace of a task that has ended goes, also where a process died over its removal', async () => {
+    const namespaces = new Set(['t1', 't2'] as TaskId[]);
+    let isDying = true;
+    const release = async (id: TaskId) => void (isDying || namespaces.delete(id));
+    const network = { ...noTaskNetwork, list: async () => [...namespaces], release };
+    const world = await worldWith(['t1', 't2'], { agent: { network } });
+    await world.pass(3000);
+    world.engine.container('web.1.t1')?.end(1);
+    await world.pass(3000);
+    await world.crash();
+    isDying = false;
+    await world.start();
+    await world.pass(10_000);
+    expect([world.manager.stateOf('t1'), [...namespaces]]).toEqual(['failed', ['t2']]);
   });
 
   test('what ended meanwhile is reported with its code and time', async () => {

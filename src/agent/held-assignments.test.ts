@@ -26,3 +26,11 @@ test('what earlier parts of a complete set named stays, and what a set named tha
   held.take(complete(3, peer('b')));
   expect([...held.facts.values()]).toEqual([peer('b')]);
 });
+
+test('that there are no networks is news once: tasks wait until their node knows', () => {
+  const held = new HeldAssignments(new StateMarks());
+  held.take(complete(1));
+  expect(held.takeNews()).toEqual(new Map());
+  held.take(complete(2));
+  expect(held.takeNews()).toBeUndefined();
+});

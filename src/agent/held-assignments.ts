@@ -146,6 +146,8 @@ export class HeldAssignments implements Held {
   }
 
   #reach(fence: Fence): void {
+    // The first whole set also tells that there are no networks.
+    this.#hasNews ||= this.#fence === undefined;
     if (this.#fence === undefined || compareFences(this.#fence, fence) !== 0) this.#marks.markHead();
     this.#fence = fence;
   }

@@ -1,5 +1,5 @@
 import type { ContainerCreate, ContainerInspect } from '../engine/index.ts';
-import type { EndpointSpec, PortConfig } from '../model/index.ts';
+import { type EndpointSpec, type PortConfig, TASK_ID_LABEL } from '../model/index.ts';
 
 /** The ports of mode host: those of mode ingress are the cluster's. */
 export function hostPorts(spec: EndpointSpec | undefined): readonly PortConfig[] {
@@ -19,6 +19,13 @@ export function withPorts(create: ContainerCreate, ports: readonly PortConfig[])
   return { ...create, ExposedPorts, HostConfig: { ...create.HostConfig, PortBindings: bindings } };
 }
 
+/** With its ports in a label as well: of a container that hangs or is damaged a Docker Engine tells nothing but what is in its list. */
+export function withPortsNoted(create: ContainerCreate): ContainerCreate {
+  const { HostConfig, Labels } = create;
+  if (HostConfig?.PortBindings === undefined) return create;
+  return { ...create, Labels: { ...Labels, [portsLabel(Labels)]: JSON.stringify(HostConfig.PortBindings) } };
+}
+
 /** The ports of its host that lead to a running container, as a task's status shows them. */
 export function portsOf(container: ContainerInspect): readonly PortConfig[] {
   const byEngine = listed(container.NetworkSettings?.Ports);
@@ -29,8 +36,20 @@ export function portsOf(container: ContainerInspect): readonly PortConfig[] {
  * Those of a running container that its engine was asked for and does not lead there itself: it has the container on networks of the cluster, and
  * the node does.
  */
-export function portsBesideEngine({ State, HostConfig, NetworkSettings }: ContainerInspect): readonly PortConfig[] {
-  return State.Running && listed(NetworkSettings?.Ports).length === 0 ? listed(HostConfig?.PortBindings) : [];
+export function portsBesideEngine(container: ContainerInspect): readonly PortConfig[] {
+  const { State, NetworkSettings } = container;
+  return State.Running && listed(NetworkSettings?.Ports).length === 0 ? portsMadeWith(container) : [];
+}
+
+/** Those that a container was made with, whether it runs or not. */
+export function portsMadeWith({ Config, HostConfig }: ContainerInspect): readonly PortConfig[] {
+  if (HostConfig !== undefined) return listed(HostConfig.PortBindings);
+  return listed(JSON.parse(Config.Labels?.[portsLabel(Config.Labels)] ?? '{}') as Bindings); // written by `withPortsNoted`
+}
+
+/** Named after the task, so that no image or service can bring it along. */
+function portsLabel(labels: ContainerCreate['Labels']): string {
+  return `ruche.ports.${labels?.[TASK_ID_LABEL]}`;
 }
 
 type Bindings = Readonly<Record<string, ReadonlyArray<{ readonly HostPort?: string }> | null>>;

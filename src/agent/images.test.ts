@@ -33,9 +33,9 @@ function shelf(local?: EngineImage, { endsAtOnce = true, fetch }: { endsAtOnce?:
   const log = { ...silentLog, warn: (_facts: unknown, event: string) => void warned.push(event) };
   let fetched: EngineImage | undefined;
   const fetchHere: FetchImage = async (reference, inner) => {
-    const isHere = (await fetch?.(reference, inner)) ?? false;
-    if (isHere) fetched = made;
-    return isHere;
+    const outcome = (await fetch?.(reference, inner)) ?? { isHere: false };
+    if (outcome.isHere) fetched = made;
+    return outcome;
   };
   const options = { engine, clock, queue: new WorkQueue(1, clock), log, prefersLocalImages: false };
   const images = new ImageShelf({ ...options, fetch: fetchHere });
@@ -164,7 +164,7 @@ describe('an image that is not here', () => {
     ['is silent', () => undefined],
   ])('comes from another node when its registry %s; tasks share one fetch', async (_how, answer) => {
     const asked: string[] = [];
-    const fetch = async (reference: string) => asked.push(reference) > 0;
+    const fetch = async (reference: string) => ({ isHere: asked.push(reference) > 0 });
     const { clock, pulls, ensure } = shelf(undefined, { fetch });
     const tasks = [ensure(), ensure()];
     await settled();
@@ -174,8 +174,24 @@ describe('an image that is not here', () => {
     expect([tasks.map(({ outcome }) => outcome), asked]).toEqual([['here', 'here'], ['app:1']]);
   });
 
+  test('says why it did not come from a node that has it, by name and by id', async () => {
+    const failure = new Unavailable('image-not-brought', { from: 'm', to: 'n', reason: 'the disk is full' });
+    const { pulls, ensure, images } = shelf(undefined, { fetch: async () => ({ isHere: false, failure }) });
+    const task = ensure();
+    await settled();
+    pulls[0]?.reject(new Error('access denied'));
+    await settled();
+    expect(task.outcome).toBe(
+      'No such image: app:1 (pull: access denied) (transfer from node m to n: the disk is full)',
+    );
+    const id = `sha256:${'a'.repeat(64)}`;
+    await expect(images.ensure(id, undefined, signal)).rejects.toThrow(
+      `${id} (transfer from node m to n: the disk is full)`,
+    );
+  });
+
   test('is still waited for when no node has it either', async () => {
-    const { clock, pulls, ensure } = shelf(undefined, { fetch: async () => false });
+    const { clock, pulls, ensure } = shelf(undefined, { fetch: async () => ({ isHere: false }) });
     const task = ensure();
     await settled();
     clock.advance(REGISTRY_PATIENCE_MS);

@@ -1,5 +1,5 @@
 import { type Cancel, type Clock, type Instant, messageOf, Refusal, Semaphore, Unavailable } from '../base/index.ts';
-import { type Engine, type EngineImage, imageIdOf } from '../engine/index.ts';
+import { type Engine, type EngineImage, type Fetched, imageIdOf } from '../engine/index.ts';
 import type { PullCredentials } from '../model/index.ts';
 import { withDeadline } from './deadline.ts';
 import type { AgentLog } from './ports.ts';
@@ -33,11 +33,17 @@ export interface ImageShelfOptions {
   readonly log: AgentLog;
   /** Never ask a registry for an image that is here; Swarm: DOCKER_SERVICE_PREFER_OFFLINE_IMAGE. */
   readonly prefersLocalImages: boolean;
-  /** Brings an image from elsewhere than a registry; false when it is not to be had there either. */
+  /** Brings an image from elsewhere than a registry. */
   readonly fetch?: FetchImage | undefined;
 }
 
-export type FetchImage = (reference: string, signal: AbortSignal) => Promise<boolean>;
+export type FetchImage = (reference: string, signal: AbortSignal) => Promise<Fetched>;
+
+interface Found {
+  readonly here: EngineImage | undefined;
+  /** Why it did not come from a node that has it. */
+  readonly transfer?: string | undefined;
+}
 
 /**
  * Brings images here (reference 8.4). A tag is asked for each time, since it may have moved; a digest or an id that is here is
@@ -51,7 +57,7 @@ export class ImageShelf {
   readonly #pulls = new Map<string, SharedPull>();
   /** Apart from the pulls: of a registry that is silent they take all turns. */
   readonly #fetching = new Semaphore(FETCHES_AT_ONCE);
-  readonly #fetches = new Map<string, Promise<boolean>>();
+  readonly #fetches = new Map<string, Promise<Fetched>>();
   readonly #failedAt = new Map<string, Instant>();
   readonly #closing = new AbortController();
   /** The engine's part of pulls, which goes on for a moment after they were given up. */
@@ -66,8 +72,9 @@ export class ImageShelf {
     const local = await this.#find(reference, signal);
     if (local !== undefined && this.#isGoodEnough(reference)) return;
     if (isImageId(reference)) {
-      if ((await this.#fetched(reference, signal)) !== undefined) return;
-      throw new Refusal('no-such-image', { image: reference });
+      const { here, transfer } = await this.#fetched(reference, signal);
+      if (here !== undefined) return;
+      throw new Refusal('no-such-image', { image: reference, transfer });
     }
     try {
       await this.#pull(reference, credentials, local, signal);
@@ -78,12 +85,14 @@ export class ImageShelf {
       const isTold = this.#failedLately(reference);
       this.#rememberFailure(reference);
       // A pull that another one overtook may have left the image here.
-      const here = local ?? (await this.#find(reference, signal)) ?? (await this.#fetched(reference, signal));
+      const left = local ?? (await this.#find(reference, signal));
+      const { here, transfer }: Found = left === undefined ? await this.#fetched(reference, signal) : { here: left };
       const facts = { image: reference, isHere: here !== undefined, reason: messageOf(cause) };
       // No registry has what was made here: that one does not answer for it is no trouble.
       const isExpected = here?.repoDigests.length === 0;
       if (!isTold) this.#options.log[isExpected ? 'info' : 'warn'](facts, 'pull failed');
-      if (here === undefined) throw new Refusal('no-such-image', { image: reference, reason: messageOf(cause), cause });
+      if (here === undefined)
+        throw new Refusal('no-such-image', { image: reference, reason: facts.reason, transfer, cause });
     }
   }
 
@@ -140,7 +149,7 @@ export class ImageShelf {
     const timeoutMs = local?.repoDigests.length === 0 ? MADE_HERE_PATIENCE_MS : REGISTRY_PATIENCE_MS;
     const heard = withDeadline(clock, { what, timeoutMs, signal }, () => Promise.race([pull.firstSign, pull.done]));
     if (local !== undefined) await heard;
-    else if (!(await isInTime(heard)) && (await this.#fetched(reference, signal)) !== undefined) return;
+    else if (!(await isInTime(heard)) && (await this.#fetched(reference, signal)).here !== undefined) return;
     // Giving up waits no longer; the pull itself goes on for whoever comes next, as in Swarm.
     await withDeadline(clock, { what, timeoutMs: PULL_TIMEOUT_MS, signal }, () => pull.done);
   }
@@ -196,18 +205,18 @@ export class ImageShelf {
     }
   }
 
-  /** The image, brought from elsewhere than a registry; nothing when it is not to be had there. */
-  async #fetched(reference: string, signal: AbortSignal): Promise<EngineImage | undefined> {
+  /** The image, brought from elsewhere than a registry. */
+  async #fetched(reference: string, signal: AbortSignal): Promise<Found> {
     const { clock } = this.#options;
     const limit = { what: `fetching ${reference}`, timeoutMs: PULL_TIMEOUT_MS, signal };
-    const isHere = await withDeadline(clock, limit, () => this.#sharedFetch(reference));
-    return isHere ? await this.#find(reference, signal) : undefined;
+    const { isHere, failure } = await withDeadline(clock, limit, () => this.#sharedFetch(reference));
+    return { here: isHere ? await this.#find(reference, signal) : undefined, transfer: failure?.message };
   }
 
-  #sharedFetch(reference: string): Promise<boolean> {
+  #sharedFetch(reference: string): Promise<Fetched> {
     const { fetch } = this.#options;
     // A digest is a registry's.
-    if (fetch === undefined || reference.includes('@')) return Promise.resolve(false);
+    if (fetch === undefined || reference.includes('@')) return Promise.resolve({ isHere: false });
     const known = this.#fetches.get(reference);
     if (known !== undefined) return known;
     const { signal } = this.#closing;

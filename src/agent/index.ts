@@ -9,7 +9,7 @@
  */
 export { type Agent, type AgentOptions, createAgent } from './agent.ts';
 export { pause } from './deadline.ts';
-export { portsBesideEngine, portsOf } from './host-ports.ts';
+export { portsBesideEngine, portsMadeWith, portsOf } from './host-ports.ts';
 export { MemoryTaskFiles } from './memory-files.ts';
 export {
   type AgentLog,

@@ -1,5 +1,5 @@
 import type { ContainerEndpoint, JoinedNetwork } from '../engine/index.ts';
-import type { NetworkFact, NetworkId, NodeId, PortConfig, TaskId, TunnelKey } from '../model/index.ts';
+import type { NetworkFact, NetworkId, NodeEnd, NodeId, PortConfig, TaskId, TunnelKey } from '../model/index.ts';
 import type { AssignedTask } from '../rpc/index.ts';
 
 /** Where the agent logs: events with fields. A pino logger is one. */
@@ -44,10 +44,12 @@ export interface TaskNetwork {
   endpoints?(task: Pick<AssignedTask, 'ServiceID' | 'NetworksAttachments'>): readonly ContainerEndpoint[];
   /** Takes it away; also when there is none. */
   release(taskId: TaskId): Promise<void>;
-  /** All that the node knows of its networks, whenever that changed; the map is live. Absent: there are none. */
+  /** All that the node knows of its networks, as soon as it does and whenever that changed; the map is live. Absent: there are none. */
   know?(facts: ReadonlyMap<string, NetworkFact>, nodeId: NodeId): void;
   /** Resolves when the kernel holds all that `know` was told before this call. */
   known?(): Promise<void>;
+  /** The networks in which the node has addresses of its own, by what `know` was told. */
+  readonly ends?: () => readonly NodeEnd[];
   /** The keys by which other nodes reach this one in encrypted networks; absent where it can be in none. */
   tunnelKeys?(): readonly TunnelKey[] | undefined;
   /** Ports such as `tcp/22` that all nodes publish but this one: programs of its machine have them. */

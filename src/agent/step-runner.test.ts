@@ -1,7 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { Refusal, Unavailable } from '../base/index.ts';
+import type { ContainerInspect } from '../engine/index.ts';
 import type { TaskId } from '../model/index.ts';
 import { AgentWorld, complete, task, template, worldWith } from './agent-world.ts';
+import { portsMadeWith } from './host-ports.ts';
 import type { TaskNetwork, TaskPlace } from './ports.ts';
 
 test('a namespace whose making was given up is taken away once it is made', async () => {
@@ -220,5 +222,17 @@ test('a container that only lists show is stopped all the same', async () => {
   world.manager.assign(complete(2, [task('a', 'shutdown')]));
   await world.pass(45_000);
   expect([world.manager.stateOf('a'), world.count('stop')]).toEqual(['shutdown', 1]);
+  await world.agent.stop();
+});
+
+test('ports that the node leads to a container beside its engine are known by the engine’s list alone', async () => {
+  const ports = [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: 40_123, PublishMode: 'host' }] as const;
+  const network: TaskNetwork = { prepare: async () => ({ ports }), release: async () => undefined };
+  const world = await worldWith(['a'], { agent: { network } });
+  await world.pass(1_000);
+  const asListed = world.engine
+    .containers()
+    .map(({ create: { Labels } }) => ({ Config: { Labels } }) as ContainerInspect);
+  expect(asListed.map(portsMadeWith)).toEqual([ports]);
   await world.agent.stop();
 });

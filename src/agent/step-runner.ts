@@ -17,7 +17,7 @@ import { planContainer, stopGraceMs } from './container-spec.ts';
 import { withDeadline } from './deadline.ts';
 import { type FileSupplyOptions, supplyFiles } from './file-supply.ts';
 import { networkMode } from './host-config.ts';
-import { hostPorts, withPorts } from './host-ports.ts';
+import { hostPorts, withPorts, withPortsNoted } from './host-ports.ts';
 import type { ImageShelf } from './images.ts';
 import { bindSources } from './mounts.ts';
 import { askingForServices } from './name-servers.ts';
@@ -124,12 +124,12 @@ export class StepRunner {
     return release;
   }
 
-  /** Takes away the namespaces of tasks that nobody knows: a process that died between forgetting and releasing left them. */
-  async sweepNetworks(isKnown: (taskId: TaskId) => boolean, signal: AbortSignal): Promise<readonly TaskId[]> {
+  /** Takes away the namespaces of tasks that need none: a process that died before it had released them left them. */
+  async sweepNetworks(isNeeded: (taskId: TaskId) => boolean, signal: AbortSignal): Promise<readonly TaskId[]> {
     const { clock, network } = this.#options;
     const limit = { what: 'listing the networks of tasks', timeoutMs: NETWORK_TIMEOUT_MS, signal };
     const listed = await withDeadline(clock, limit, async () => (await network.list?.()) ?? []);
-    const left = listed.filter((taskId) => !isKnown(taskId));
+    const left = listed.filter((taskId) => !isNeeded(taskId));
     for (const taskId of left) await this.releaseNetwork(taskId, signal);
     return left;
   }
@@ -177,7 +177,9 @@ export class StepRunner {
       const mounted =
         plan.files.length === 0 ? plan.create : await supplyFiles(this.#options, subject.task.ID, plan, signal);
       const place = await this.#prepareNetwork(subject, signal);
-      const create = withPorts(mounted, place?.ports ?? hostPorts(template.EndpointSpec));
+      const bound = withPorts(mounted, place?.ports ?? hostPorts(template.EndpointSpec));
+      const isBesideEngine = place !== undefined && place.path === undefined;
+      const create = isBesideEngine ? withPortsNoted(bound) : bound;
       return this.#createIn(subject, { name: plan.name, create, place }, signal);
     });
   }

@@ -39,12 +39,12 @@ export class TaskRemains {
     this.#options.files.remove(taskId).catch(this.#warner({ taskId }, 'secrets and configs not removed'));
   }
 
-  /** What earlier processes left of tasks that nobody knows. */
-  sweep(isKnown: (taskId: TaskId) => boolean): void {
+  /** What earlier processes left of tasks that nobody knows, and the networks of those that have ended. */
+  sweep(isKnown: (taskId: TaskId) => boolean, hasEnded: (taskId: TaskId) => boolean): void {
     const { log, runner, files, stopping } = this.#options;
     files.keepOnly(isKnown).catch(this.#warner({}, 'secrets and configs of forgotten tasks not removed'));
     stopping
-      .run((signal) => runner.sweepNetworks(isKnown, signal))
+      .run((signal) => runner.sweepNetworks((taskId) => isKnown(taskId) && !hasEnded(taskId), signal))
       .then(
         (tasks) => {
           if (tasks.length > 0) log.info({ tasks }, 'networks of forgotten tasks removed');

@@ -377,6 +377,7 @@ export class Worker {
     if (this.#isSwept || !this.#containers.isListed) return;
     this.#isSwept = true;
     const isKnown = (id: TaskId) => this.#entries.has(id) || this.#containers.of(id) !== undefined;
-    this.#remains.sweep(isKnown);
+    const hasEnded = (id: TaskId) => isTerminal(this.#entries.get(id)?.machine.status.State ?? 'new');
+    this.#remains.sweep(isKnown, hasEnded);
   }
 }

@@ -2,7 +2,16 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { Cancel, Clock, Instant, Random } from '../base/index.ts';
 import type { ContainerLogOptions, ContainerLogRecord } from '../engine/index.ts';
-import type { Cluster, NodeId, NodeRole, SwarmInitRequest, SwarmJoinRequest, SwarmSpec, Task } from '../model/index.ts';
+import type {
+  Cluster,
+  NodeEnd,
+  NodeId,
+  NodeRole,
+  SwarmInitRequest,
+  SwarmJoinRequest,
+  SwarmSpec,
+  Task,
+} from '../model/index.ts';
 import type { Commit, Outcome, Transaction, View } from '../store/index.ts';
 
 /** The cluster's state as a manager holds it, and the one way to change it. Present only while this node is a working manager. */
@@ -231,6 +240,8 @@ export interface ApiPorts {
   readonly backup: BackupPort;
   readonly engineInfo: EngineInfoPort;
   readonly passage?: EnginePassage;
+  /** The networks of the swarm in which this node has addresses of its own, as it was told. */
+  readonly nodeEnds?: (() => readonly NodeEnd[]) | undefined;
   readonly timeRequest?: TimeRequest;
 }
 

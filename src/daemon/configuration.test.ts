@@ -9,6 +9,7 @@ describe('the configuration', () => {
       engine: 'embedded',
       listen: [],
       tlsVerify: false,
+      metricsAddress: '',
     });
   });
 

@@ -38,6 +38,8 @@ export interface Configuration {
   readonly preferLocalImages: boolean;
   /** Directory of images that daemons of this machine share; empty: this one has its own, below the state directory. */
   readonly sharedImages: string;
+  /** File whose new content says that this host, which shares its kernel with others, has started anew; empty: only the kernel says so. */
+  readonly bootMark: string;
   readonly labels: readonly string[];
   /** Addresses or subnets of this machine at which services publish ports, besides loopback; none: all. */
   readonly publishAddresses: readonly string[];
@@ -120,6 +122,7 @@ const fields: { readonly [K in keyof Configuration]: Field } = {
   registryMirrors: texts('addresses such as "https://mirror.example"'),
   preferLocalImages: flag(),
   sharedImages: optionalPath(),
+  bootMark: optionalPath(),
   labels: texts('labels such as "zone=a"'),
   publishAddresses: {
     default: [],

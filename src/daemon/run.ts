@@ -139,6 +139,7 @@ async function start(
       }),
     },
     passage: node.passage,
+    nodeEnds: node.network.ends,
     timeRequest: measures.timeRequest,
   });
   started.push({ what: 'api', stop: () => api.close() });

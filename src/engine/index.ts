@@ -4,7 +4,7 @@
  * - Containers, their exit codes and their logs survive any stop, crash or upgrade of Ruche.
  * - Adapters know nothing of services, stores or each other.
  */
-export { type ImageArchives, imageIdOf } from './port/archives.ts';
+export { type Fetched, type ImageArchives, imageIdOf } from './port/archives.ts';
 export type {
   ContainerCreate,
   ContainerEvent,

@@ -17,9 +17,16 @@ export function containersOn(view: View, network: Network, nodeId: NodeId): Show
     shown[id] = endpoint(task.Internal.Attachment?.Names?.[0] ?? taskName(view, task), addresses);
   }
   const own = view.get('node', nodeId)?.Internal.Attachments?.find((one) => one.Network === ID);
-  if (own !== undefined && own.IdleSince === undefined && own.Addresses.length > 0)
-    shown[Spec.Ingress === true ? INGRESS_END : `lb-${Spec.Name}`] = endpoint(`${Spec.Name}-endpoint`, own.Addresses);
-  return shown;
+  const hasEnd = own !== undefined && own.IdleSince === undefined && own.Addresses.length > 0;
+  return hasEnd ? { ...shown, ...ownEnd(Spec, own.Addresses) } : shown;
+}
+
+/** A node's own end in a network, as it stands among the containers. */
+export function ownEnd(
+  { Name, Ingress }: Pick<Network['Spec'], 'Name' | 'Ingress'>,
+  addresses: readonly string[],
+): Shown {
+  return { [Ingress === true ? INGRESS_END : `lb-${Name}`]: endpoint(`${Name}-endpoint`, addresses) };
 }
 
 function containerOf({ Internal, Status }: Task): string {

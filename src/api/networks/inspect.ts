@@ -13,6 +13,7 @@ import { containersOn } from './containers.ts';
 import { predefinedShown } from './filters.ts';
 import { findNetwork, networkNamed } from './find.ts';
 import { findLocal } from './local.ts';
+import { shownOnWorker } from './on-worker.ts';
 
 /** An id of a network of one machine: no swarm network has it. */
 const LOCAL_ID = /^[0-9a-f]{64}$/;
@@ -30,7 +31,9 @@ export async function inspectNetwork(ports: ApiPorts, exchange: Exchange): Promi
   if (view !== undefined && named !== undefined)
     return json(shown(ports, view, named, { apiMinor: exchange.apiMinor, isVerbose }));
   const local = scope === 'swarm' ? predefinedShown(id) : await findLocal(ports, exchange, id);
-  if (local !== undefined) return json(local);
+  const isToldOnly = ports.swarm.manager() === undefined && scope !== 'local';
+  const here = isToldOnly ? shownOnWorker(local, id, ports.nodeEnds?.() ?? []) : local;
+  if (here !== undefined) return json(here);
   const found = view && findNetwork(view, id);
   if (view === undefined || found === undefined) throw new Refusal('object-not-found', { object: 'network', id });
   return json(shown(ports, view, found, { apiMinor: exchange.apiMinor, isVerbose }));

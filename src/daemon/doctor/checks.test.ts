@@ -6,7 +6,7 @@ import { formatFindings } from './report.ts';
 const configuration = parseConfiguration('{}', 'test');
 
 test.each(
-  programs.map((one) => [one.name, one] as const),
+  programs.filter(({ name }) => name !== 'nft').map((one) => [one.name, one] as const),
 )('%s, when it is missing, is named with the command', (name, one) => {
   const finding = programFinding(one, undefined);
   expect(finding).toEqual({
@@ -17,6 +17,15 @@ test.each(
   });
   expect(formatFindings([finding])).toContain(`MISSING ${name}`);
   expect(programFinding(one, '/usr/bin/it')).toEqual({ name, state: 'ok', detail: '/usr/bin/it' });
+});
+
+test('the daemon runs without nft: a note says what is lost', () => {
+  const findings = programs.map((one) => programFinding(one, undefined));
+  expect(findings.find(({ name }) => name === 'nft')).toMatchObject({
+    state: 'note',
+    detail: expect.stringMatching(/no overlay networks.*hide their clients.*nothing beyond this node/),
+    mend: 'apt-get install nftables',
+  });
 });
 
 test('a group that is not there is named with the command; without one of another name the daemon does not start', () => {

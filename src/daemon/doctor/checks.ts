@@ -19,6 +19,8 @@ interface Program {
   readonly files: readonly string[];
   readonly packageName: string;
   readonly why: string;
+  /** The daemon runs without it. */
+  readonly isOptional?: boolean;
 }
 
 /** Below this the state directory's disk is named: images and logs fill it soon. */
@@ -56,7 +58,13 @@ export const programs: readonly Program[] = [
     why: 'connects to the input of containers, and hears when rules are lost',
   },
   { name: 'ip', files: [...sbin('ip'), '/sbin/ip'], packageName: 'iproute2', why: 'makes network namespaces' },
-  { name: 'nft', files: sbin('nft'), packageName: 'nftables', why: 'publishes and balances traffic' },
+  {
+    name: 'nft',
+    files: sbin('nft'),
+    packageName: 'nftables',
+    why: 'makes networks: without it there are no overlay networks, published ports hide their clients, and tasks reach nothing beyond this node',
+    isOptional: true,
+  },
   { name: 'conntrack', files: sbin('conntrack'), packageName: 'conntrack', why: 'ends connections to tasks that died' },
 ];
 
@@ -82,9 +90,10 @@ const program =
     programFinding(wanted, await firstThere(wanted.files));
 
 /** What is to be said of a program that was found at a path, or nowhere. */
-export function programFinding({ name, packageName, why }: Program, found: string | undefined): Finding {
+export function programFinding({ name, packageName, why, isOptional }: Program, found: string | undefined): Finding {
   if (found !== undefined) return { name, state: 'ok', detail: found };
-  return { name, state: 'missing', detail: `not found; it ${why}`, mend: `apt-get install ${packageName}` };
+  const state = isOptional ? 'note' : 'missing';
+  return { name, state, detail: `not found; it ${why}`, mend: `apt-get install ${packageName}` };
 }
 
 const wireguard: Check = async () => {

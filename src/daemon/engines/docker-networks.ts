@@ -3,12 +3,13 @@ import type { NameServerFor } from '../../api/handover/index.ts';
 import { messageOf } from '../../base/index.ts';
 import type { DriverPlugin, EngineConnection } from '../../engine/docker/index.ts';
 import type { Engine } from '../../engine/index.ts';
-import type { NetworkFact, NetworkId, ServiceId } from '../../model/index.ts';
+import type { NetworkFact, NetworkId, NodeId, ServiceId } from '../../model/index.ts';
 import type { Log } from '../log.ts';
+import { AskedNetworks } from './asked-networks.ts';
 import { ContainerLinks } from './container-links.ts';
 import { ContainerPlaces } from './container-places.ts';
 import { EngineNetworks } from './engine-networks.ts';
-import { portsOfTasks } from './given-to-tasks.ts';
+import { containersOfTasks, portsOfTasks } from './given-to-tasks.ts';
 import { HandRunContainers } from './hand-run.ts';
 import { startMissed } from './missed-starts.ts';
 import type { AttachmentPort, NodeEngine } from './node-engine.ts';
@@ -26,6 +27,7 @@ export interface DockerNetworksOptions extends Omit<OpenNetworksOptions, 'left' 
 export interface DockerNetworks {
   readonly network: TaskNetwork;
   readonly useAttachments: NonNullable<NodeEngine['useAttachments']>;
+  readonly noteNoSwarm: NonNullable<NodeEngine['noteNoSwarm']>;
   /**
    * Sees to it that the engine has those of these networks that are the cluster's, for a container that somebody starts by hand. Gives where such
    * a container asks for names; nothing where none is. Rejects for one that is not attachable.
@@ -43,12 +45,11 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
     ...options,
     tunnelKeys,
     // Who is in no network is on the engine's own, which publishes the ports.
-    left: async () => ({ alone: new Map(), hostPorts: await portsOfTasks(engine, portsBesideEngine) }),
+    left: async () => ({ alone: new Map(), ...portsOfTasks(await containersOfTasks(engine), portsBesideEngine) }),
   });
   const closing = new AbortController();
   let attachments: AttachmentPort | undefined;
-  /** On which somebody started containers by hand, or wanted to. */
-  const byHand = new Set<NetworkId>();
+  const byHand = new AskedNetworks(clock, () => void onEngine.removeOthers(isNeeded));
   const handRun = new HandRunContainers({
     ...{ networks, clock, log },
     attachments: () => attachments,
@@ -65,13 +66,15 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
     onChange: (containers) => {
       networks.place(new Map(containers.flatMap(({ places }) => [...places])));
       handRun.note(containers);
-      void onEngine.removeOthers(isNeeded);
+      if (isTold) void onEngine.removeOthers(isNeeded);
     },
   });
   void places.follow();
   let told: ReadonlyMap<string, NetworkFact> = new Map();
-  /** Those that the engine has for itself, of which nobody tells when their last container is gone. */
-  let ofNode: readonly NetworkId[] = [];
+  /** Until then nobody knows which networks are needed: a container that does not run now may be started in them. */
+  let isTold = false;
+  /** The node may be told of one for longer than it has containers there. */
+  let toldIds: readonly NetworkId[] = [];
   const isNeeded = (id: NetworkId) => told.has(id) || byHand.has(id);
   /** The engine answers for names in its own networks, as far as it has the containers. */
   const namesOf = (network: NetworkId, service: ServiceId) => {
@@ -100,16 +103,19 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
       told = facts;
       networks.know(facts, nodeId);
       handRun.look();
-      const before = ofNode;
-      ofNode = ofNodes(facts);
-      if (before.some((id) => !facts.has(id))) void onEngine.removeOthers(isNeeded);
+      const before = toldIds;
+      toldIds = networksIn(facts);
+      if (!isTold || before.some((id) => !facts.has(id))) void onEngine.removeOthers(isNeeded);
+      isTold = true;
     },
     known: () => networks.known(),
+    ends: () => networks.ends(),
     tunnelKeys: () => tunnelKeys?.told,
     keptPorts: () => networks.keptPorts,
     onKeptPorts: (listener) => networks.onKeptPorts(listener),
     leave: async () => {
       told = new Map();
+      isTold = true;
       byHand.clear();
       const offEngine = places.settled().then(() => onEngine.removeAll());
       await Promise.all([networks.leave(), offEngine]);
@@ -124,6 +130,7 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
       const ids = async () => (await onEngine.list()).keys();
       void startMissed({ connection, driver: owner, networks: ids, clock, log, signal: closing.signal });
     },
+    noteNoSwarm: () => network.know?.(new Map(), '' as NodeId),
     nameServerFor: async (names) => {
       // The cluster is asked for what the engine does not have itself: local containers need no manager.
       const find = async (name: string) => ((await onEngine.isEngines(name)) ? undefined : attachments?.find(name));
@@ -141,6 +148,8 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
         .close()
         .catch((error) => log.warn({ error: messageOf(error) }, 'names of ended containers not removed'));
       handRun.close();
+      networks.close();
+      byHand.clear();
       // An engine that has networks of ours is to find the next process under the same name.
       const isNeeded = await onEngine.list().then(
         ({ size }) => size > 0,
@@ -152,8 +161,6 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
   };
 }
 
-function ofNodes(facts: ReadonlyMap<string, NetworkFact>): readonly NetworkId[] {
-  return [...facts.values()].flatMap((fact) =>
-    fact.Kind === 'network' && fact.Driver !== undefined ? fact.Network : [],
-  );
+function networksIn(facts: ReadonlyMap<string, NetworkFact>): readonly NetworkId[] {
+  return [...facts.values()].flatMap((fact) => (fact.Kind === 'network' ? fact.Network : []));
 }

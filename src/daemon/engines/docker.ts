@@ -91,6 +91,7 @@ export async function openDocker({ configuration, clock, log }: EngineContext): 
     components: [{ Name: 'Docker Engine', Version: String(first.ServerVersion ?? '') }],
     network: networks.network,
     useAttachments: networks.useAttachments,
+    noteNoSwarm: networks.noteNoSwarm,
     close: async () => {
       closing.abort();
       await networks.close();

@@ -12,6 +12,7 @@ import { embeddedInfo } from './embedded-info.ts';
 import { localImages } from './local-images.ts';
 import type { EngineContext, NodeEngine } from './node-engine.ts';
 import { openTunnelKeys, type RunShort, reached } from './open-networks.ts';
+import { lackOfNetworks } from './relayed-networks.ts';
 import { taskNamespaces } from './task-namespaces.ts';
 
 /** Opens the embedded engine over the daemon's directories: what earlier daemons left is adopted before this resolves. */
@@ -49,6 +50,7 @@ export async function openEmbedded(context: EngineContext): Promise<NodeEngine> 
     labels: configuration.labels,
     apiSocket: resolvePath(configuration.socket),
     cgroupParent: ownerOf(stateDirectory),
+    bootMark: configuration.bootMark,
   });
   opened.engine = engine;
   await images.collectGarbage();
@@ -56,7 +58,13 @@ export async function openEmbedded(context: EngineContext): Promise<NodeEngine> 
   const run: RunShort = (...program) => engine.runProgram(...program);
   const { runDirectory, publishAddresses } = configuration;
   const namespaces = { run, owner, runDirectory, publishAddresses, clock, log };
-  const tunnelKeys = await openTunnelKeys(namespaces);
+  const lack = lackOfNetworks();
+  if (lack !== undefined)
+    log.warn(
+      { why: lack },
+      'no overlay networks, published ports hide their clients, and tasks reach nothing beyond this node',
+    );
+  const tunnelKeys = lack === undefined ? await openTunnelKeys(namespaces) : undefined;
   const configNetworks = await ConfigNetworks.open(join(stateDirectory, 'config-networks.json'));
   const bridges = await NodeBridges.open(join(stateDirectory, 'bridges.json'), {
     settingsOf: (name) => configNetworks.settingsOf(name),
@@ -79,7 +87,7 @@ export async function openEmbedded(context: EngineContext): Promise<NodeEngine> 
       },
     },
     components: engine.components,
-    network: taskNamespaces({ ...namespaces, engine, tunnelKeys, configNetworks, bridges }),
+    network: taskNamespaces({ ...namespaces, engine, lack, tunnelKeys, configNetworks, bridges }),
     close: async () => {
       await engine.close();
       await images.close();

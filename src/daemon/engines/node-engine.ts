@@ -19,6 +19,8 @@ export interface NodeEngine {
   readonly network: TaskNetwork;
   /** Told whom to ask for containers that are started by hand on networks of the cluster, while the node is a member of one. */
   readonly useAttachments?: (port: AttachmentPort | undefined) => void;
+  /** Told when the daemon begins in no swarm: no agent will speak of networks, and what is left of them goes. */
+  readonly noteNoSwarm?: () => void;
   close(): Promise<void>;
 }
 

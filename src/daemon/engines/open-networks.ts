@@ -4,8 +4,8 @@ import {
   canEncrypt,
   Firewall,
   followProgram,
-  hasTproxy,
   KernelWatch,
+  kernelSwitches,
   MachineHold,
   machineRanges,
   NAME_SERVER,
@@ -16,6 +16,7 @@ import {
   type NodeNetworksOptions,
   type RunOnText,
   TunnelKeys,
+  tproxyProbe,
 } from '../../network/index.ts';
 
 /** What takes longer hangs. */
@@ -41,6 +42,8 @@ export interface OpenNetworksOptions {
   readonly publishAddresses?: readonly string[];
   readonly clock: Clock;
   readonly log: NodeNetworksOptions['log'];
+  /** Why the machine can have no networks of the swarm, for people: it has no nft. Absent where it can. */
+  readonly lack?: string | undefined;
   readonly left: NodeNetworksOptions['left'];
   readonly tunnelKeys?: TunnelKeys | undefined;
   readonly list?: (() => Promise<readonly string[]>) | undefined;
@@ -56,6 +59,14 @@ export interface OpenNetworks {
   readonly list: () => Promise<readonly string[]>;
 }
 
+/** Of a machine that passes nothing on for us. */
+const untouchedFirewall: NodeNetworksOptions['firewall'] = {
+  isThere: false,
+  open: () => Promise.resolve(),
+  remove: () => Promise.resolve(),
+  close: () => undefined,
+};
+
 /** The networks of this node, in the kernel that the daemon runs on. */
 export function openNetworks({
   run,
@@ -64,6 +75,7 @@ export function openNetworks({
   publishAddresses = [],
   clock,
   log,
+  lack,
   left,
   tunnelKeys,
   ...options
@@ -78,15 +90,16 @@ export function openNetworks({
   });
   const keeper = new NodeKeeper({ path: join(runDirectory, `${owner}-keeper.sock`), clock, log });
   const onDamage = (where?: readonly string[]) => networks.mend(where);
-  const watch = new KernelWatch({ follow: followProgram, run: runOnText, clock, log, onDamage });
-  const hold = new MachineHold({ run: runOnText, owner, notePath: join(runDirectory, `${owner}-forwards`) });
-  const firewall = new Firewall({ run: runOnText, clock, log });
-  let tproxy: Promise<boolean> | undefined;
-  const askedOnce = () => {
-    tproxy ??= hasTproxy((command, input = '') => runOnText(command, input));
-    return tproxy;
-  };
-  const shells = { namespaces, kernel, hold, watch, firewall, keeper, hasTproxy: askedOnce };
+  const switches = kernelSwitches(followProgram);
+  const watch = new KernelWatch({ follow: followProgram, switches, run: runOnText, clock, log, onDamage });
+  const lacksNft = lack !== undefined;
+  const notePath = join(runDirectory, `${owner}-forwards`);
+  const hold = new MachineHold({ run: runOnText, owner, ...(!lacksNft && { notePath }) });
+  const firewall = lacksNft
+    ? untouchedFirewall
+    : new Firewall({ run: runOnText, clock, log, onChange: () => onDamage([]) });
+  const hasTproxy = tproxyProbe({ run: (command, input = '') => runOnText(command, input), clock, log });
+  const shells = { namespaces, kernel, hold, watch, firewall, keeper, hasTproxy, lacksNft };
   const networks = new NodeNetworks({ owner, publishAddresses, ...shells, reached, left, tunnelKeys, clock, log });
   return { networks, kernel, nameServer: NAME_SERVER, run: runOnText, list };
 }

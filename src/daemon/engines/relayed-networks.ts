@@ -1,11 +1,12 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { Refusal, Unavailable } from '../../base/index.ts';
+import { TOOL_ENVIRONMENT } from '../../engine/embedded/index.ts';
 import type { Engine } from '../../engine/index.ts';
-import type { NetworkFact, NetworkId } from '../../model/index.ts';
+import type { NetworkFact } from '../../model/index.ts';
 import { NodeKeeper, RelayedPorts } from '../../network/index.ts';
 import type { DockerNetworks } from './docker-networks.ts';
 import type { OpenNetworksOptions } from './open-networks.ts';
+import { requireNoOverlay } from './told-network.ts';
 
 const INSPECT_TIMEOUT_MS = 10_000;
 
@@ -16,11 +17,10 @@ export interface RelayedNetworksOptions
   readonly why: string;
 }
 
-/** Why this daemon can't have networks in the kernel, for people; nothing where it can. */
-export function lackOfNetworks(): string | undefined {
-  if (process.getuid?.() !== 0) return 'its daemon does not run as root';
-  const places = (process.env.PATH ?? '').split(':');
-  return places.some((place) => existsSync(join(place, 'nft'))) ? undefined : 'it has no nft';
+/** Why this daemon can't have networks in the kernel, for people; nothing where it can. `path`: where its programs are looked for. */
+export function lackOfNetworks(user = process.getuid?.(), path: string = TOOL_ENVIRONMENT.PATH): string | undefined {
+  if (user !== 0) return 'its daemon does not run as root';
+  return path.split(':').some((place) => existsSync(join(place, 'nft'))) ? undefined : 'it has no nft';
 }
 
 /** Tasks on a Docker Engine where the kernel is out of reach: they are on the engine's own network, and published ports are passed on to them. */
@@ -29,17 +29,11 @@ export function relayedNetworks(options: RelayedNetworksOptions): DockerNetworks
   const keeper = new NodeKeeper({ path: join(runDirectory, `${owner}-keeper.sock`), clock, log });
   const ports = new RelayedPorts({ keeper, addressOf: addressesOn(engine), publishAddresses, clock, log });
   let told: ReadonlyMap<string, NetworkFact> = new Map();
-  const requireNoOverlay = (id: NetworkId) => {
-    const fact = told.get(id);
-    if (fact?.Kind !== 'network') throw new Unavailable('network-not-told', { id });
-    if (!fact.Ingress) throw new Refusal('overlay-missing', { why });
-  };
   return {
     network: {
       lacksNetworks: true,
       prepare: async (_taskId, networks) => {
-        // No node is given such tasks but one that had networks before.
-        networks.forEach(requireNoOverlay);
+        requireNoOverlay(told, networks, why);
         return undefined;
       },
       release: () => Promise.resolve(),
@@ -54,6 +48,7 @@ export function relayedNetworks(options: RelayedNetworksOptions): DockerNetworks
       close: () => ports.close(),
     },
     useAttachments: () => undefined,
+    noteNoSwarm: () => undefined,
     nameServerFor: () => Promise.resolve(undefined),
     close: () => Promise.resolve(),
   };

@@ -3,9 +3,9 @@ import { messageOf } from '../../base/index.ts';
 import { isId, type NetworkFact, type TaskId } from '../../model/index.ts';
 import { aloneTasks, DeviceLinks, type NodeBridges } from '../../network/index.ts';
 import type { ConfigNetworks } from './config-networks.ts';
-import { addressesOfTasks, type Containers, portsOfTasks } from './given-to-tasks.ts';
+import { addressesOfTasks, type Containers, containersOfTasks, portsOfTasks } from './given-to-tasks.ts';
 import { type OpenNetworksOptions, openNetworks } from './open-networks.ts';
-import { toldNetwork } from './told-network.ts';
+import { requireNoOverlay, toldNetwork } from './told-network.ts';
 
 export interface TaskNamespacesOptions extends Omit<OpenNetworksOptions, 'left'> {
   readonly engine: Containers;
@@ -23,15 +23,17 @@ export function taskNamespaces({ engine, configNetworks, bridges, ...options }: 
   };
   const left = async () => {
     const tasks = await listTasks();
-    const promised = await addressesOfTasks(engine);
-    if (tasks.length === 0) return { alone: new Map(), hostPorts: new Map(), promised };
+    const containers = await containersOfTasks(engine);
+    const promised = addressesOfTasks(containers);
+    const ports = portsOfTasks(containers, portsOf);
+    if (tasks.length === 0) return { alone: new Map(), ...ports, promised };
     const there = new Set(tasks);
     // A link may have been broken meanwhile, and a task may have one before it has a container.
     const alone = new Map([
       ...[...promised].filter(([id]) => there.has(id)),
       ...aloneTasks(await kernel.readMachine(), tasks),
     ]);
-    return { alone, hostPorts: await portsOfTasks(engine, portsOf), promised };
+    return { alone, ...ports, promised };
   };
   const { networks, nameServer, kernel, run, list } = openNetworks({ ...options, left });
   const namespaces = async () => (await listTasks()).map((id) => prefix + id);
@@ -39,6 +41,7 @@ export function taskNamespaces({ engine, configNetworks, bridges, ...options }: 
   const deviceLinks = new DeviceLinks({ run, kernel, namespaces });
   return {
     prepare: async (taskId, ids, ...more) => {
+      if (options.lack !== undefined) requireNoOverlay(told, ids, options.lack);
       await bridges.confirm(taskId);
       const place = await networks.prepare(taskId, ids, ...more);
       // The node may have been told of its networks only meanwhile.
@@ -67,12 +70,14 @@ export function taskNamespaces({ engine, configNetworks, bridges, ...options }: 
         );
     },
     known: () => networks.known(),
+    ends: () => networks.ends(),
     tunnelKeys: () => options.tunnelKeys?.told,
     keptPorts: () => networks.keptPorts,
     onKeptPorts: (listener) => networks.onKeptPorts(listener),
     leave: () => networks.leave(),
     close: () => networks.close(),
-    nameServer,
+    // Rules alone lead questions to it.
+    ...(options.lack === undefined ? { nameServer } : { lacksNetworks: true }),
     list: listTasks,
   };
 }

@@ -1,12 +1,12 @@
 import { messageOf, Refusal, Semaphore, Unavailable } from '../../base/index.ts';
-import { imageIdOf } from '../../engine/index.ts';
+import { type Fetched, imageIdOf } from '../../engine/index.ts';
 import type { Manager } from '../../manager/index.ts';
 import type { NodeId } from '../../model/index.ts';
 import { imageArchive, imageById, imageHeld, type Peers, type Stream } from '../../rpc/index.ts';
 import type { View } from '../../store/index.ts';
 import type { NodeEngine } from '../engines/node-engine.ts';
 import type { Log } from '../log.ts';
-import type { ImageSearch } from './image-search.ts';
+import { type ImageSearch, notBrought } from './image-search.ts';
 
 /** Archives that go out at the same time: what waits to be sent of each is in memory. */
 const MAX_SENT_AT_ONCE = 8;
@@ -42,7 +42,10 @@ export function serveImages(
       throw new Refusal('image-not-assigned', { image });
     const signal = whileOpen(stream);
     const id = imageIdOf(image);
-    if (id !== undefined && (await engine.findImage(id, signal)) === undefined) await search.bring(id);
+    if (id !== undefined && (await engine.findImage(id, signal)) === undefined) {
+      const { failure } = await search.bring(id);
+      if (failure !== undefined) throw failure;
+    }
     await send(stream, image, signal);
   });
   peers.answer(imageHeld, async ({ image }, { signal }) => ({
@@ -71,47 +74,61 @@ function isAssigned(store: TaskView, nodeId: NodeId, image: string): boolean {
 }
 
 interface Fetcher extends Pick<ImageKeeper, 'archives'> {
+  /** Of this node. */
+  readonly nodeId: NodeId;
   readonly peers: Peers;
   readonly log: Log;
   readonly search: Search;
 }
 
-/** Brings an image here from the first of these managers that has or finds it, else from this node's own workers; false when nobody has it. */
+/** Brings an image here from the first of these managers that has or finds it, else from this node's own workers. */
 export async function fetchImage(
-  { peers, archives, log, search }: Fetcher,
+  fetcher: Fetcher,
   managers: readonly NodeId[],
   image: string,
   signal: AbortSignal,
-): Promise<boolean> {
+): Promise<Fetched> {
+  let failure: Error | undefined;
   for (const manager of managers) {
-    try {
-      const stream = await peers.open(manager, imageArchive, { image }, { signal });
-      const giveUp = (): void => stream.reset(new Unavailable('stream-ended', { name: imageArchive.name }));
-      signal.addEventListener('abort', giveUp, { once: true });
-      try {
-        await archives.loadImages(stream, signal);
-        stream.end();
-      } finally {
-        signal.removeEventListener('abort', giveUp);
-        giveUp();
-      }
-      log.info({ image, manager }, 'image brought from a manager');
-      return true;
-    } catch (error) {
-      signal.throwIfAborted();
-      const isAbsent = error instanceof Refusal && error.kind === 'notFound';
-      log[isAbsent ? 'debug' : 'warn'](
-        { image, manager, reason: messageOf(error) },
-        'image not brought from a manager',
-      );
-    }
+    const fetched = await fetchFrom(fetcher, manager, image, signal);
+    if (fetched.isHere) return fetched;
+    failure = fetched.failure ?? failure;
   }
   const id = imageIdOf(image);
-  return id !== undefined && (await unlessAborted(search.bring(id), signal));
+  const found = id === undefined ? undefined : await unlessAborted(fetcher.search.bring(id), signal);
+  return found?.isHere === true ? found : { isHere: false, failure: found?.failure ?? failure };
+}
+
+async function fetchFrom(
+  { nodeId, peers, archives, log }: Fetcher,
+  manager: NodeId,
+  image: string,
+  signal: AbortSignal,
+): Promise<Fetched> {
+  let stream: Stream<undefined, Uint8Array> | undefined;
+  const giveUp = (): void => stream?.reset(new Unavailable('stream-ended', { name: imageArchive.name }));
+  try {
+    stream = await peers.open(manager, imageArchive, { image }, { signal });
+    signal.addEventListener('abort', giveUp, { once: true });
+    await archives.loadImages(stream, signal);
+    stream.end();
+    log.info({ image, manager }, 'image brought from a manager');
+    return { isHere: true };
+  } catch (error) {
+    signal.throwIfAborted();
+    const isAbsent = error instanceof Refusal && error.kind === 'notFound';
+    log[isAbsent ? 'debug' : 'warn']({ image, manager, reason: messageOf(error) }, 'image not brought from a manager');
+    if (error instanceof Refusal && error.code === 'image-not-brought') return { isHere: false, failure: error };
+    // Of a manager that sent nothing it is not known that it has the image.
+    return (stream?.arrivedBytes ?? 0) > 0 ? notBrought({ from: manager, to: nodeId }, error) : { isHere: false };
+  } finally {
+    signal.removeEventListener('abort', giveUp);
+    giveUp();
+  }
 }
 
 /** The search is others' as well, and goes on. */
-function unlessAborted(search: Promise<boolean>, signal: AbortSignal): Promise<boolean> {
+function unlessAborted(search: Promise<Fetched>, signal: AbortSignal): Promise<Fetched> {
   return new Promise((resolve, reject) => {
     signal.throwIfAborted();
     const abort = (): void => reject(signal.reason);

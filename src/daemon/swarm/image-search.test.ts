@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { ManualClock } from '../../base/index.ts';
+import { ManualClock, Refusal } from '../../base/index.ts';
 import { archiveOf, member, membersOf, savedByDocker } from '../../engine/embedded/images/testing/archive.ts';
 import type { EngineImage } from '../../engine/index.ts';
 import { imageById, imageHeld, nodeRole } from '../../rpc/index.ts';
@@ -34,6 +34,7 @@ beforeEach(async () => {
   };
   const log = { info: () => undefined, warn: (facts: object) => void warned.push(JSON.stringify(facts)) };
   search = new ImageSearch({
+    nodeId: idOf('m'),
     peers,
     engine,
     archives: { loadImages },
@@ -43,6 +44,8 @@ beforeEach(async () => {
   });
 });
 afterEach(() => cluster.close());
+
+const bring = async () => (await search.bring(id)).isHere;
 
 /** Connects a worker that has these bytes for every id, or says so and sends nothing, or has no image. */
 async function worker(letter: string, has?: Buffer | 'silence'): Promise<void> {
@@ -62,7 +65,7 @@ async function worker(letter: string, has?: Buffer | 'silence'): Promise<void> {
 
 test('who lies is passed over and named, and those who wait for the same image share one search', async () => {
   await Promise.all([worker('a'), worker('b', forged), worker('c', archive)]);
-  expect(await Promise.all([search.bring(id), search.bring(id)])).toEqual([true, true]);
+  expect(await Promise.all([bring(), bring()])).toEqual([true, true]);
   expect(asked.sort()).toEqual(['a', 'b', 'c']);
   expect(loaded.map((names) => names.length)).toEqual([3]);
   expect(warned).toEqual([expect.stringMatching(`${idOf('b')}.*is not in it`)]);
@@ -73,13 +76,13 @@ const untilAwaited = () => expect.poll(() => opened, { timeout: 20_000 }).toCont
 
 test('who sends nothing is given up, and passed over for much longer', async () => {
   await Promise.all([worker('a', 'silence'), worker('b', archive)]);
-  const brought = search.bring(id);
+  const brought = bring();
   await untilAwaited();
   clock.advance(SILENCE_MS);
   expect(await brought).toBe(true);
   expect(warned).toEqual([expect.stringContaining(`took longer than ${SILENCE_MS} ms`)]);
   clock.advance(SILENCE_MS * (SHUN_FACTOR - 1));
-  expect(await search.bring(id)).toBe(true);
+  expect(await bring()).toBe(true);
   expect(opened).toEqual(['a', 'b', 'b', 'b', 'b']);
 });
 
@@ -90,17 +93,17 @@ test('a transfer that breaks is tried again with the next search, and ever more 
     throw new Error('no space left on device');
   };
   for (const waitMs of [MISS_MEMORY_MS, 60_000, 180_000]) {
-    expect(await search.bring(id)).toBe(false);
+    expect(await bring()).toBe(false);
     clock.advance(waitMs);
   }
   expect(warned.map((facts) => JSON.parse(facts).passedOverMs)).toEqual([0, 60_000, 180_000]);
   onLoad = () => undefined;
-  expect(await search.bring(id)).toBe(true);
+  expect(await bring()).toBe(true);
 });
 
 test('a manager that stops waits for no worker', async () => {
   await Promise.all([worker('a', 'silence'), worker('b', archive)]);
-  const brought = search.bring(id);
+  const brought = bring();
   await untilAwaited();
   await search.close();
   expect([await brought, opened]).toEqual([false, ['a']]);
@@ -109,13 +112,32 @@ test('a manager that stops waits for no worker', async () => {
 test('what the engine does not know by its id afterwards was not brought', async () => {
   isFound = false;
   await worker('a', archive);
-  expect([await search.bring(id), await search.bring(id), loaded.length]).toEqual([false, false, 1]);
+  expect([await bring(), await bring(), loaded.length]).toEqual([false, false, 1]);
 });
 
 test('after a search in vain the workers are left alone for a while', async () => {
   await worker('a');
-  expect([await search.bring(id), await search.bring(id), asked]).toEqual([false, false, ['a']]);
+  expect([await bring(), await bring(), asked]).toEqual([false, false, ['a']]);
   await worker('b', archive);
   clock.advance(MISS_MEMORY_MS);
-  expect(await search.bring(id)).toBe(true);
+  expect(await bring()).toBe(true);
+});
+
+test('who asks is told what went wrong, also while the worker is passed over; of an image that nobody has there is nothing to tell', async () => {
+  expect(await search.bring(id)).toEqual({ isHere: false });
+  clock.advance(MISS_MEMORY_MS);
+  await worker('a', archive);
+  onLoad = () => {
+    clock.advance(60_000);
+    throw new Refusal('call-refused', { text: 'no space\n\u001bleft' });
+  };
+  const told: unknown[] = [];
+  for (const waitMs of [0, MISS_MEMORY_MS, MISS_MEMORY_MS, 0]) {
+    told.push((await search.bring(id)).failure?.message);
+    clock.advance(waitMs);
+  }
+  const from = `from node ${idOf('a')} to ${idOf('m')}:`;
+  const why = new Refusal('call-refused', { text: 'no space  left' }).message;
+  const full = `${from} ${why}`;
+  expect(told).toEqual([full, full, full, `${from} not tried for now, after: ${why}`]);
 });

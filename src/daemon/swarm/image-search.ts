@@ -1,6 +1,6 @@
 import { type Clock, type Instant, messageOf, Refusal, Unavailable } from '../../base/index.ts';
 import { onlyImage } from '../../engine/embedded/images/index.ts';
-import type { Engine, ImageArchives } from '../../engine/index.ts';
+import type { Engine, Fetched, ImageArchives } from '../../engine/index.ts';
 import type { NodeId } from '../../model/index.ts';
 import { imageById, imageHeld, type Peers } from '../../rpc/index.ts';
 import type { Log } from '../log.ts';
@@ -21,6 +21,8 @@ export const SHUN_FACTOR = 50;
 const WORKERS_FAULTS: readonly string[] = ['image-archive-invalid', 'deadline-passed'];
 
 export interface ImageSearchOptions {
+  /** Of this node. */
+  readonly nodeId: NodeId;
   readonly peers: Peers;
   readonly engine: Pick<Engine, 'findImage'>;
   readonly archives: Pick<ImageArchives, 'loadImages'>;
@@ -36,9 +38,9 @@ export interface ImageSearchOptions {
  */
 export class ImageSearch {
   readonly #options: ImageSearchOptions;
-  readonly #underWay = new Map<string, Promise<boolean>>();
-  readonly #missedAt = new Map<string, Instant>();
-  readonly #shunnedUntil = new Map<NodeId, Instant>();
+  readonly #underWay = new Map<string, Promise<Fetched>>();
+  readonly #missed = new Map<string, { readonly at: Instant; readonly outcome: Fetched }>();
+  readonly #shunned = new Map<NodeId, { readonly until: Instant; readonly error: unknown }>();
   /** In a row. */
   readonly #failures = new Map<NodeId, number>();
   readonly #transfers = new Set<AbortController>();
@@ -48,12 +50,13 @@ export class ImageSearch {
     this.#options = options;
   }
 
-  /** Whether the image with this id (`sha256:…`) was brought here. Never rejects. Who asks meanwhile shares the search. */
-  bring(id: string): Promise<boolean> {
+  /** Brings the image with this id (`sha256:…`) here. Never rejects. Who asks meanwhile shares the search. */
+  bring(id: string): Promise<Fetched> {
     const now = this.#options.clock.now();
-    for (const [missed, at] of this.#missedAt) if (now - at >= MISS_MEMORY_MS) this.#missedAt.delete(missed);
-    for (const [worker, until] of this.#shunnedUntil) if (now >= until) this.#shunnedUntil.delete(worker);
-    if (this.#missedAt.has(id)) return Promise.resolve(false);
+    for (const [image, { at }] of this.#missed) if (now - at >= MISS_MEMORY_MS) this.#missed.delete(image);
+    for (const [worker, { until }] of this.#shunned) if (now >= until) this.#shunned.delete(worker);
+    const missed = this.#missed.get(id);
+    if (missed !== undefined) return Promise.resolve(missed.outcome);
     const search = this.#underWay.get(id) ?? this.#search(id).finally(() => this.#underWay.delete(id));
     this.#underWay.set(id, search);
     return search;
@@ -66,25 +69,29 @@ export class ImageSearch {
     await Promise.all(this.#underWay.values());
   }
 
-  async #search(image: string): Promise<boolean> {
+  async #search(image: string): Promise<Fetched> {
     const { peers, clock } = this.#options;
     const workers = this.#options.workers().filter((worker) => peers.remoteOf(worker) !== undefined);
+    let outcome: Fetched = { isHere: false };
     for (let at = 0; at < workers.length && !this.#isClosed; at += ASKED_AT_ONCE) {
       const asked = workers.slice(at, at + ASKED_AT_ONCE);
       // One that does not answer, or is too old to, has nothing to give.
       const answers = await Promise.allSettled(asked.map((worker) => peers.call(worker, imageHeld, { image })));
       for (const [place, worker] of asked.entries()) {
         const answer = answers[place];
-        if (answer?.status === 'fulfilled' && answer.value.isHeld && (await this.#bringFrom(worker, image)))
-          return true;
+        if (answer?.status !== 'fulfilled' || !answer.value.isHeld || this.#isClosed) continue;
+        outcome = await this.#bringFrom(worker, image);
+        if (outcome.isHere) return outcome;
       }
     }
-    this.#missedAt.set(image, clock.now());
-    return false;
+    this.#missed.set(image, { at: clock.now(), outcome });
+    return outcome;
   }
 
-  async #bringFrom(worker: NodeId, image: string): Promise<boolean> {
-    if (this.#isClosed || this.#shunnedUntil.has(worker)) return false;
+  async #bringFrom(worker: NodeId, image: string): Promise<Fetched> {
+    const shunned = this.#shunned.get(worker);
+    const ends = { from: worker, to: this.#options.nodeId };
+    if (shunned !== undefined) return notBrought(ends, shunned.error, 'not tried for now, after: ');
     const { archives, clock, engine, log } = this.#options;
     const beganAt = clock.now();
     const ending = new AbortController();
@@ -97,11 +104,11 @@ export class ImageSearch {
       if ((await engine.findImage(image, signal)) === undefined) throw new Refusal('image-unknown', { name: image });
       this.#failures.delete(worker);
       log.info({ image, worker }, 'image brought from a worker');
-      return true;
+      return { isHere: true };
     } catch (error) {
       const passedOverMs = this.#shun(worker, error, clock.now() - beganAt);
       log.warn({ image, worker, reason: messageOf(error), passedOverMs }, 'image not brought from a worker');
-      return false;
+      return notBrought(ends, error);
     } finally {
       cancel();
       this.#transfers.delete(ending);
@@ -115,8 +122,8 @@ export class ImageSearch {
     this.#failures.set(worker, before + 1);
     const isItsFault = error instanceof Refusal && WORKERS_FAULTS.includes(error.code);
     const forMs = tookMs * (isItsFault ? SHUN_FACTOR : Math.min(SHUN_FACTOR, 2 ** before - 1));
-    const until = this.#options.clock.now() + forMs;
-    if (forMs > 0) this.#shunnedUntil.set(worker, Math.max(until, this.#shunnedUntil.get(worker) ?? until));
+    const until = Math.max(this.#options.clock.now() + forMs, this.#shunned.get(worker)?.until ?? 0);
+    if (forMs > 0) this.#shunned.set(worker, { until, error });
     return forMs;
   }
 
@@ -137,6 +144,16 @@ export class ImageSearch {
       giveUp();
     }
   }
+}
+
+/** Characters of a reason that are shown with a task: it may hold a worker's own words. */
+const SHOWN_LENGTH = 300;
+
+/** A node has the image, and it did not come from there. Other nodes hear of it: what is no refusal stays in the log. */
+export function notBrought(ends: { readonly from: NodeId; readonly to: NodeId }, error: unknown, lead = ''): Fetched {
+  const told = error instanceof Refusal ? error.message : 'the log of the latter says why';
+  const reason = `${lead}${told.slice(0, SHOWN_LENGTH).replaceAll(/\p{Cc}/gu, ' ')}`;
+  return { isHere: false, failure: new Unavailable('image-not-brought', { ...ends, reason }) };
 }
 
 function tooLong(timeoutMs: number): Unavailable {

@@ -95,7 +95,8 @@ export class LiveMember {
       onDismissed: () => this.#wanted && this.#renewer.told(...this.#wanted),
     });
     serveNodes(this.#peers, context, () => this.manager);
-    this.#search = new ImageSearch({ ...context, ...context.node, peers: this.#peers, workers: () => this.#workers() });
+    const own = { ...context, ...context.node, nodeId: member.nodeId, peers: this.#peers };
+    this.#search = new ImageSearch({ ...own, workers: () => this.#workers() });
     serveImages(this.#peers, { ...context.node, search: this.#search }, () => this.manager);
     identity.onChange((isRenewed) => this.#renewed(isRenewed));
     const others = { peers: this.#peers, others: () => this.#known.inTurn(), manager: () => this.#deciding };
@@ -128,7 +129,7 @@ export class LiveMember {
         },
         fetchImage: (reference, signal) =>
           fetchImage(
-            { ...context, ...context.node, peers: live.#peers, search: live.#search },
+            { ...context, ...context.node, nodeId: member.nodeId, peers: live.#peers, search: live.#search },
             live.#known.inTurn(),
             reference,
             signal,

@@ -62,7 +62,12 @@ test('managers join, take changes, and go on without their leader, which finds t
     .poll(() => [first, second, third].map((node) => has(node, 'early')), PATIENCE)
     .toEqual([true, true, true]);
   const id = idOf(first);
+  const { role, term = 0 } = first.manager()?.leadership() ?? {};
+  const told = vi.spyOn(nodes.logs.get('node1') ?? expect.unreachable('no log'), 'info');
   await first.stop();
+  // It was still there when the next term began: nobody had to miss it first.
+  expect(role).toBe('leader');
+  expect(told).toHaveBeenCalledWith({ role: 'follower', term: term + 1 }, 'leadership changed');
   await expect.poll(() => second.manager()?.leader(), PATIENCE).not.toBe(id);
   await expect.poll(() => second.manager()?.leader(), PATIENCE).toBeDefined();
   await create(second, 'late');
@@ -70,6 +75,27 @@ test('managers join, take changes, and go on without their leader, which finds t
   await expect.poll(() => has(again, 'late'), PATIENCE).toBe(true);
   await expect.poll(() => statusOf(second, id)?.Reachability, PATIENCE).toBe('reachable');
 }, 120_000);
+
+test('as many older snapshots are kept as the settings say', async () => {
+  const node = await nodes.open('node1');
+  await node.init(initAt(ownPlace()), signal);
+  await change(node, (view) => {
+    const cluster = view.cluster() ?? expect.unreachable('no cluster');
+    const Raft = { ...cluster.Spec.Raft, SnapshotInterval: 2, KeepOldSnapshots: 2 };
+    return [{ kind: 'put', table: 'cluster', object: { ...cluster, Spec: { ...cluster.Spec, Raft } } }];
+  });
+  const seen = new Set<string>();
+  const snapshots = async () =>
+    (await readdir(join(nodes.directory, 'node1', 'swarm', 'log'))).filter((name) => name.startsWith('snapshot-'));
+  const writeOn = async () => {
+    await create(node, 'web');
+    for (const name of await snapshots()) seen.add(name);
+    return seen.size;
+  };
+  await expect.poll(writeOn, PATIENCE).toBeGreaterThan(4);
+  await node.stop();
+  expect(await snapshots()).toHaveLength(3);
+});
 
 test('who joined as a manager has a say among the others when that is answered', async () => {
   const place = ownPlace();

@@ -240,6 +240,7 @@ export class SwarmNode implements SwarmControl, LogsPort {
       member = await readMember(this.#directory.memberFile);
       if (member !== undefined) await this.#start(await asOfNow(member, this.#directory, this.#options), { unlockKey });
       else await this.#directory.setAside(this.#options.log);
+      if (member === undefined) this.#options.node.noteNoSwarm?.();
       this.#failure = undefined;
       this.#isLocked = false;
     } catch (error) {

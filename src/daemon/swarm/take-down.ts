@@ -1,8 +1,9 @@
-import { readFile, rm } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Agent, type AgentOptions, createAgent, fileStateStorage } from '../../agent/index.ts';
 import { messageOf } from '../../base/index.ts';
 import { certificateFacts, readKeyFile, type StoredIdentity } from '../../ca/index.ts';
+import { readBoot } from '../../files/index.ts';
 import type { NodeId } from '../../model/index.ts';
 import { memoryTransport } from '../../rpc/index.ts';
 import { ownerOf } from '../engines/embedded.ts';
@@ -25,7 +26,7 @@ export async function agentBasics(
     clock,
     random,
     log,
-    bootId: (await readFile('/proc/sys/kernel/random/boot_id', 'utf8')).trim(),
+    bootId: (await readBoot(configuration.bootMark)).id,
     engine: node.engine,
     state: fileStateStorage(directory.agentFile),
     files: await TmpfsFiles.open(join(runDirectory, `${ownerOf(stateDirectory)}-secrets`)),

@@ -8,6 +8,7 @@
  */
 export type { EngineLog } from './context.ts';
 export { createEmbeddedEngine, type EmbeddedEngine } from './engine.ts';
+export { TOOL_ENVIRONMENT } from './host/command.ts';
 export { Launcher } from './host/launcher.ts';
 export type { ImageRunConfig, ImageSource, ResolvedImage } from './image-source.ts';
 export type { EmbeddedEngineOptions } from './open-context.ts';

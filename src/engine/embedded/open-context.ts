@@ -39,6 +39,8 @@ export interface EmbeddedEngineOptions {
   readonly apiSocket?: string;
   /** Name of the control group that holds all containers; engines on one machine need different ones. */
   readonly cgroupParent?: string;
+  /** Of a host that shares its kernel with others; see `readBoot`. */
+  readonly bootMark?: string;
 }
 
 /** How many containers this machine starts best at once. */
@@ -56,7 +58,7 @@ export async function makeContext(options: EmbeddedEngineOptions): Promise<Engin
   };
   await mkdir(stateDirectory, { recursive: true, mode: 0o700 });
   await mkdir(runDirectory, { recursive: true, mode: 0o700 });
-  const host = await readHostFacts(runDirectory);
+  const host = await readHostFacts(runDirectory, options.bootMark);
   const cgroups = new Cgroups({
     version: host.cgroupVersion,
     mounts: host.cgroupMounts,

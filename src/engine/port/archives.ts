@@ -11,3 +11,10 @@ export function imageIdOf(reference: string): string | undefined {
   const digits = /^(?:sha256:)?([0-9a-f]{64})$/.exec(reference)?.[1];
   return digits && `sha256:${digits}`;
 }
+
+/** What came of asking other nodes for an image. */
+export interface Fetched {
+  readonly isHere: boolean;
+  /** Where a node has it and it did not arrive: `image-not-brought`, of the last try. */
+  readonly failure?: Error | undefined;
+}

@@ -18,7 +18,10 @@ export async function handOver(
     return;
   }
   await new Promise<void>((resolve) => {
-    const stopTimer = options.clock.after(HAND_OVER_MS, () => done());
+    const stopTimer = options.clock.after(HAND_OVER_MS, () => {
+      options.log.info({ reason: `nobody took it within ${HAND_OVER_MS} ms` }, 'lead not handed over');
+      done();
+    });
     const leave = member.onLeadership(({ leader }) => {
       if (leader !== options.id) done();
     });

@@ -1,6 +1,7 @@
 import { access, readFile } from 'node:fs/promises';
 import { arch, cpus, hostname, release, totalmem } from 'node:os';
 import { Refusal } from '../../../base/index.ts';
+import { readBoot } from '../../../files/index.ts';
 import { type Capability, parseCapabilityMask } from '../security/capabilities.ts';
 import { limitCeilings, parseLimits } from '../security/rlimits.ts';
 import { parseSeccompProfile, type SeccompProfile } from '../security/seccomp.ts';
@@ -85,20 +86,19 @@ function machineArchitecture(): 'amd64' | 'arm64' {
 }
 
 /** Reads the machine; refuses with the way out when something that containers need is missing. */
-export async function readHostFacts(runDirectory: string): Promise<HostFacts> {
+export async function readHostFacts(runDirectory: string, bootMark?: string): Promise<HostFacts> {
   if (process.getuid?.() !== 0) throw new Refusal('engine-needs-root');
   const [runcPath, conmonPath, initPath] = await Promise.all([
     requireTool('runc', 'runc'),
     requireTool('conmon', 'conmon'),
     findTool('catatonit'),
   ]);
-  const [status, limits, mountInfo, stat, bootId, oomScoreAdj, openFiles, version, seccomp, appArmorProfile] =
+  const [status, limits, mountInfo, boot, oomScoreAdj, openFiles, version, seccomp, appArmorProfile] =
     await Promise.all([
       readFile('/proc/self/status', 'utf8'),
       readFile('/proc/self/limits', 'utf8'),
       readFile('/proc/self/mountinfo', 'utf8'),
-      readFile('/proc/stat', 'utf8'),
-      readFile('/proc/sys/kernel/random/boot_id', 'utf8'),
+      readBoot(bootMark),
       readFile('/proc/self/oom_score_adj', 'utf8'),
       readFile('/proc/sys/fs/nr_open', 'utf8'),
       runCommand(runcPath, ['--version']),
@@ -122,8 +122,8 @@ export async function readHostFacts(runDirectory: string): Promise<HostFacts> {
     architecture: machineArchitecture(),
     kernelRelease: release(),
     kernel: [major, minor],
-    bootId: bootId.trim(),
-    bootedAtMs: Number(/^btime (\d+)$/m.exec(stat)?.[1] ?? 0) * 1000,
+    bootId: boot.id,
+    bootedAtMs: boot.atMs,
     cgroupVersion: cgroups.version,
     cgroupMounts: cgroups.mounts,
     canLimitSwap,

@@ -128,7 +128,8 @@ function parseState(path: string, text: string): StoreState {
   try {
     return decodeState(JSON.parse(text));
   } catch (error) {
-    throw new Refusal('image-store-unreadable', { path, why: messageOf(error), cause: error });
+    const why = `${messageOf(error)}; without it the store is empty: remove it while no container runs, then pull or load the images again`;
+    throw new Refusal('image-store-unreadable', { path, why, cause: error });
   }
 }
 
