@@ -1,6 +1,8 @@
+import { compareStates, isTerminal } from '../../model/index.ts';
 import type { Assignments, ManagerMessage } from '../../rpc/index.ts';
 import { happens } from '../virtual/index.ts';
 import type { Bug } from './bug.ts';
+import { seeingTasks } from './changed-loop.ts';
 
 /** One in so many messages is hit where a bug hits some only. */
 const SOME = 1 / 25;
@@ -82,6 +84,25 @@ export const messageBugs: readonly Bug[] = [
         facts: facts.filter((fact) => fact.Kind !== 'task' || fact.IsServing),
       })),
     }),
+  },
+  {
+    name: 'named-when-dead',
+    about: 'increments say which tasks take no connections any more only of those that are told to stop',
+    often: [],
+    seams: () => {
+      const stopped = new Set<string>();
+      return {
+        loops: seeingTasks((task) => {
+          if (compareStates(task.DesiredState, 'running') > 0 && !isTerminal(task.Status.State)) stopped.add(task.ID);
+          return task;
+        }),
+        toAgent: changedAssignments(({ facts = [], removedFacts = [], ...assignments }) => ({
+          ...assignments,
+          facts: facts.filter((fact) => fact.Kind !== 'task' || fact.IsServing || stopped.has(fact.ID)),
+          removedFacts: removedFacts.filter((key) => [...stopped].some((id) => key.includes(id))),
+        })),
+      };
+    },
   },
   {
     name: 'lost-part',
