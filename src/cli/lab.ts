@@ -15,6 +15,7 @@ import {
   hostCommand,
   hostOf,
   hostsOf,
+  KEPT_IMAGES,
   killHosts,
   type Lab,
   type LabWish,
@@ -44,6 +45,7 @@ interface UpFlags {
   readonly memory: string;
   readonly names?: string;
   readonly swarm: boolean;
+  readonly keepImages?: true;
   readonly run?: string;
   readonly attach?: true;
 }
@@ -70,6 +72,7 @@ export function registerLab(program: Command): void {
     .option('--memory <size>', 'memory that each host offers, as 4g; 0: all', '0')
     .option('--names <a,b,…>', 'names of the hosts, managers first, instead of node1, node2, …')
     .option('--no-swarm', 'daemons only: make the swarm yourself')
+    .option('--keep-images', `keep its images for the next such lab, in ${KEPT_IMAGES}`)
     .option('--run <command>', 'run a command once it is up, for which docker speaks to it; the lab goes if that fails')
     .option('--attach', 'stay, and take it down at Ctrl-C')
     .action(up);
@@ -137,6 +140,7 @@ async function up(flags: UpFlags): Promise<void> {
     cpus: amount('--cpus', flags.cpus),
     memoryBytes: parseSize(flags.memory),
     isSwarm: flags.swarm,
+    keepsImages: flags.keepImages === true,
   };
   const stop = new AbortController();
   // Again and again changes nothing: what is left half-way would have to be removed by hand.
@@ -155,7 +159,7 @@ async function up(flags: UpFlags): Promise<void> {
   process.stdout.write(labGreeting(raised, aliasOfRuche()) + said);
   if (flags.attach !== true) return;
   if (wasUp) {
-    process.stdout.write('It was up before, and stays.\n');
+    process.stdout.write('It was up before, and stays. `ruche lab down` takes it down.\n');
     return;
   }
   const lastsUntil = await followLab(raised);

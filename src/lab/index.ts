@@ -21,7 +21,7 @@ export {
 export { requireMachine } from './machine.ts';
 export { hostCommand } from './plan/daemon.ts';
 export { type Host, hostOf, hostsOf, type Lab, type LabWish, requireName } from './plan/lab.ts';
-export { addressOf, fileOf, pathsOf } from './plan/names.ts';
+export { addressOf, fileOf, KEPT_IMAGES, pathsOf } from './plan/names.ts';
 export { parseGroups } from './plan/partition.ts';
 export { parseSize } from './plan/size.ts';
 export { HOLDER } from './port-holder.ts';

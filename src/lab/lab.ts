@@ -7,6 +7,7 @@ import { pathsOf } from './plan/names.ts';
 import { cableBatch, partitionBatch, passingBatches } from './plan/network.ts';
 import { partedPairs, partitionText } from './plan/partition.ts';
 import { endHolder, startHolder } from './port-holder.ts';
+import { boot, isOff, markOff } from './power.ts';
 import { cutPower, isLabCommand, ownersOf, removeGroups, stopDaemon } from './processes.ts';
 import { claimLab, forgetLab, listLabs, writeLab } from './records.ts';
 import { initSwarm, joinSwarm, untilBack } from './swarm.ts';
@@ -105,8 +106,10 @@ async function clear(lab: Lab): Promise<void> {
 
 /** Hosts end in one moment, and nobody hears from them that they do. */
 export async function killHosts(lab: Lab, hosts: readonly Host[]): Promise<void> {
-  if (hasNetwork(lab)) await Promise.all(hosts.map((host) => runBatch(cableBatch(lab, host, 'down'))));
+  const running = hosts.filter((host) => !isOff(lab, host));
+  if (hasNetwork(lab)) await Promise.all(running.map((host) => runBatch(cableBatch(lab, host, 'down'))));
   await cutPower(lab, hosts);
+  await Promise.all(hosts.map((host) => markOff(lab, host)));
 }
 
 /** Starts hosts with what they had before; those that run are left alone. After a reboot it makes the lab's network first. */
@@ -123,6 +126,7 @@ export async function restartHosts(
   const down = (await statesOf(lab)).filter(({ host, isUp }) => !isUp && hosts.includes(host)).map(({ host }) => host);
   await Promise.all(
     down.map(async (host) => {
+      if (isOff(lab, host)) await boot(lab, host);
       await runBatch(cableBatch(lab, host, 'up'));
       await Promise.all(passingBatches(lab, host).map(runBatch));
       await startDaemon(lab, host, source, signal);
@@ -136,7 +140,7 @@ export async function restartHosts(
 export async function renewHosts(lab: Lab, hosts: readonly Host[], source: DaemonSource): Promise<void> {
   for (const host of hosts) {
     await stopDaemon(lab, host);
-    await startDaemon(lab, host, source);
+    await restartHosts(lab, [host], source);
     await untilBack(lab, host);
   }
 }

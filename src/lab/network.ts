@@ -3,20 +3,24 @@ import { readdir, readFile } from 'node:fs/promises';
 import { runBatch } from './command.ts';
 import { leaveFirewall, passFirewall } from './firewall.ts';
 import { forward, stopForwarding } from './forwarding.ts';
-import type { Lab } from './plan/lab.ts';
+import type { Host, Lab } from './plan/lab.ts';
 import { isNamespaceOf, keyOf } from './plan/names.ts';
-import { networkPlan, removalPlan } from './plan/network.ts';
+import { namespaceRemoval, networkPlan, removalPlan, renewalPlan } from './plan/network.ts';
 import { type Resolver, resolverBatches, resolverOf } from './plan/resolver.ts';
 import { ownersOf } from './processes.ts';
-import { codeOf } from './records.ts';
+import { codeOf, noneIfAbsent } from './records.ts';
 
 export async function makeNetwork(lab: Lab): Promise<void> {
   for (const stage of networkPlan(lab)) await Promise.all(stage.map(runBatch));
-  const resolver = await machineResolver();
-  if (resolver !== undefined)
-    await Promise.all(lab.hosts.flatMap((host) => resolverBatches(lab, host, resolver).map(runBatch)));
+  await leadToResolver(lab, lab.hosts);
   await forward(lab);
   await passFirewall(keyOf(lab));
+}
+
+async function leadToResolver(lab: Lab, hosts: readonly Host[]): Promise<void> {
+  const resolver = await machineResolver();
+  if (resolver !== undefined)
+    await Promise.all(hosts.flatMap((host) => resolverBatches(lab, host, resolver).map(runBatch)));
 }
 
 /** Where resolvers write whom they ask. */
@@ -33,15 +37,29 @@ async function machineResolver(): Promise<Resolver | undefined> {
 
 /** Removes what there is of the lab's network, and the networks of tasks that its hosts ran. */
 export async function removeNetwork(lab: Lab): Promise<void> {
-  const owners = await ownersOf(lab, lab.hosts);
-  const isOurs = (name: string) => isNamespaceOf(lab, name) || owners.some((owner) => name.startsWith(`${owner}-`));
-  const all = await readdir('/run/netns').catch((error: unknown) => {
-    if (codeOf(error) === 'ENOENT') return [];
-    throw error;
-  });
-  const found = { namespaces: all.filter(isOurs), hasLink: existsSync(`/sys/class/net/${keyOf(lab)}`) };
+  const isOfTasks = await taskNetworksOf(lab, lab.hosts);
+  const namespaces = (await allNamespaces()).filter((name) => isNamespaceOf(lab, name) || isOfTasks(name));
+  const found = { namespaces, hasLink: existsSync(`/sys/class/net/${keyOf(lab)}`) };
   await stopForwarding(lab);
   await Promise.all([leaveFirewall(keyOf(lab)), ...removalPlan(lab, found).map(runBatch)]);
+}
+
+/** Gives a host, of which nothing runs any more, a network without the links, rules and tasks' namespaces that it had. Its cable is pulled. */
+export async function renewNetwork(lab: Lab, host: Host): Promise<void> {
+  const namespaces = (await allNamespaces()).filter(await taskNetworksOf(lab, [host]));
+  if (namespaces.length > 0) await runBatch(namespaceRemoval(namespaces));
+  for (const batch of renewalPlan(lab, host)) await runBatch(batch);
+  await leadToResolver(lab, [host]);
+}
+
+/** Tells the namespaces that the daemons of these hosts made. */
+async function taskNetworksOf(lab: Lab, hosts: readonly Host[]): Promise<(namespace: string) => boolean> {
+  const owners = await ownersOf(lab, hosts);
+  return (namespace) => owners.some((owner) => namespace.startsWith(`${owner}-`));
+}
+
+function allNamespaces(): Promise<string[]> {
+  return readdir('/run/netns').catch(noneIfAbsent);
 }
 
 /** Whether it is there; a reboot takes it. */

@@ -129,14 +129,14 @@ export async function forgetLab(lab: Lab): Promise<void> {
   });
 }
 
-/** What runc was doing when its host's power was cut has left its mounts. */
-async function unmountBelow(directory: string): Promise<void> {
+/** Secrets have a mount of their own, and what runc was doing when its host's power was cut has left others. */
+export async function unmountBelow(directory: string): Promise<void> {
   const mounts = (await readFile('/proc/self/mountinfo', 'utf8')).split('\n').map((line) => line.split(' ')[4] ?? '');
   const left = mounts.filter((path) => path.startsWith(`${directory}/`));
   if (left.length > 0) await runCommand(['umount', '-l', '--', ...left.reverse()]);
 }
 
-function noneIfAbsent(error: unknown): string[] {
+export function noneIfAbsent(error: unknown): string[] {
   if (codeOf(error) === 'ENOENT') return [];
   throw error;
 }

@@ -1,7 +1,7 @@
 // What `npm start` runs on its lab: loads the images of examples/slip-poule, starts both services and says what to try.
 import { setTimeout as delay } from 'node:timers/promises';
 import { askApi, uploadTo } from '../../src/client/index.ts';
-import { demoImages } from './images.ts';
+import { areAllAmong, type ShownImage, stampOfSources } from './image-list.ts';
 
 const PORT = 8080;
 const LOOK_MS = 100;
@@ -10,9 +10,12 @@ const TIMEOUT_MS = 120_000;
 /** The machine's own port leads to the lab a second after those of the hosts, unless a program has it. */
 const PORT_TIMEOUT_MS = 5_000;
 const CONFLICT = 409;
+/** Each replica of slip twice. */
+const MOST_FAILURES = 6;
 
-/** What matters here of `GET /nodes` and `GET /services`. */
+/** What matters here of `GET /nodes`, `GET /services` and `GET /tasks`. */
 interface ShownNode {
+  readonly ID: string;
   readonly Description: { readonly Hostname: string };
   readonly Status: { readonly Addr: string };
 }
@@ -20,12 +23,16 @@ interface ShownService {
   readonly Spec: { readonly Name: string };
   readonly ServiceStatus: { readonly RunningTasks: number; readonly DesiredTasks: number };
 }
+interface ShownTask {
+  readonly NodeID?: string;
+  readonly Status: { readonly State: string; readonly Err?: string };
+}
 
 const socket = (process.env.DOCKER_HOST ?? '').replace(/^unix:\/\//, '');
 const nodes = await askApi(socket, '/nodes');
 // Who wants no swarm gets none of this either.
 if (nodes.ok) {
-  await step('images', () => uploadTo(socket, '/images/load?quiet=1', demoImages()));
+  await step('images', loadImages);
   await step('slip', deploy);
   // What the API documents.
   process.stdout.write(await step('poule', () => guide(nodes.body as readonly ShownNode[])));
@@ -42,6 +49,17 @@ async function step<T>(what: string, work: () => Promise<T>): Promise<T> {
   }
 }
 
+/** Unless they were kept since the last time. */
+async function loadImages(): Promise<void> {
+  const stamp = stampOfSources();
+  const images = await askApi(socket, '/images/json');
+  // What the API documents.
+  if (images.ok && areAllAmong(images.body as readonly ShownImage[], stamp)) return;
+  // Most of a second goes to loading what packs them.
+  const { demoImages } = await import('./images.ts');
+  await uploadTo(socket, '/images/load?quiet=1', demoImages(stamp));
+}
+
 /** As the commands in the example's README do, and in such a way that one sees roll-outs succeed and fail. */
 async function deploy(): Promise<void> {
   await make('/networks/create', { Name: 'disco', Driver: 'overlay' });
@@ -54,7 +72,12 @@ async function deploy(): Promise<void> {
     RollbackConfig: { Parallelism: 1, Order: 'start-first' },
   });
   // Its first calls would fail, and be the first that one sees.
-  await until('slip runs', isSlipRunning);
+  const outcome = await until('slip runs', async () => (await isSlipRunning()) || failureOf('slip'));
+  if (outcome !== true) {
+    const hint = 'If the images that were kept are damaged, remove /var/cache/ruche-lab.';
+    process.stderr.write(`\nslip does not start: ${outcome}\n${hint}\n`);
+    process.exit(1);
+  }
   await make('/services/create', {
     Name: 'poule',
     TaskTemplate: { ContainerSpec: { Image: 'ippontrain/poule:v0.0.1' }, Networks },
@@ -76,20 +99,35 @@ async function isSlipRunning(): Promise<boolean> {
   return status !== undefined && status.RunningTasks >= status.DesiredTasks;
 }
 
+/** Why the tasks of a service fail, if they do so again and again. */
+async function failureOf(service: string): Promise<string | false> {
+  const failed = (await tasksOf(service)).filter(({ Status }) => ['failed', 'rejected'].includes(Status.State));
+  return failed.length >= MOST_FAILURES && (failed[0]?.Status.Err ?? 'its tasks fail');
+}
+
+async function tasksOf(service: string): Promise<readonly ShownTask[]> {
+  const answer = await askApi(socket, `/tasks?filters=${encodeURIComponent(JSON.stringify({ service: [service] }))}`);
+  // What the API documents.
+  return answer.ok ? (answer.body as readonly ShownTask[]) : [];
+}
+
 async function guide(shown: readonly ShownNode[]): Promise<string> {
   const hosts = shown
-    .map(({ Status, Description }) => ({ address: Status.Addr, name: Description.Hostname }))
+    .map(({ ID, Status, Description }) => ({ id: ID, address: Status.Addr, name: Description.Hostname }))
     .sort((a, b) => a.address.localeCompare(b.address, 'en', { numeric: true }));
   const [first, last] = [hosts[0], hosts.at(-1)];
   const page = await until('poule shows its page', () => pageAt(first?.address));
   const here = await until('a page on the loopback', () => pageAt('127.0.0.1'), PORT_TIMEOUT_MS).catch(() => undefined);
   const address = here === page ? '127.0.0.1' : first?.address;
+  // The page is to stay while one watches.
+  const ofPage = (await tasksOf('poule')).map(({ NodeID }) => NodeID);
+  const victim = hosts.slice(1).findLast(({ id }) => !ofPage.includes(id)) ?? last;
   const steps = [
     ['docker service scale slip=6', 'more of them answer more'],
     ['docker service update --image ippontrain/slip:v0.0.2 slip', 'a new version, one after the other'],
     ['docker service update --image ippontrain/slip:v0.0.3 slip', 'one that is ill: the old one comes back'],
     ['docker service ps slip', 'what became of each'],
-    [`ruche lab kill ${last?.name}`, 'a host loses its power; ruche lab start gives it back'],
+    [`ruche lab kill ${victim?.name}`, 'a host loses its power; ruche lab start gives it back'],
   ];
   return [
     'poule calls slip on it, and shows who answers:',

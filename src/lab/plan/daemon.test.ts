@@ -18,8 +18,14 @@ test('a daemon has its own directories and offer, the images of all, and what ho
     socket: '/var/lib/ruche-lab/3/node2/ruche.sock',
     stateDirectory: '/var/lib/ruche-lab/3/node2/state',
     runDirectory: '/var/lib/ruche-lab/3/node2/run',
+    bootMark: '/var/lib/ruche-lab/3/node2/boot',
     sharedImages: '/var/lib/ruche-lab/3/_images',
     offerCpus: 2,
     offerMemoryBytes: 1024,
   });
+});
+
+test('images that are kept are outside of all that goes with the lab', () => {
+  const { sharedImages } = JSON.parse(hostConfiguration({ ...lab, keepsImages: true }, host, {}));
+  expect(sharedImages).toBe('/var/cache/ruche-lab');
 });

@@ -21,6 +21,8 @@ export interface LabWish {
   readonly memoryBytes: number;
   /** Whether the hosts are made one swarm, or each is left to itself. */
   readonly isSwarm: boolean;
+  /** Whether its images outlast it. A lab that is there goes on as it began. */
+  readonly keepsImages?: boolean;
 }
 
 /** A lab as its file has it. Everything that it makes on the machine follows from this, so that it is found and removed whole. */

@@ -37,8 +37,12 @@ const placeOf = ({ hosts }: Pick<Lab, 'hosts'>, name: string): number =>
 export const directoryOf = ({ number }: Numbered): string => `${LABS_DIRECTORY}/${number}`;
 export const fileOf = (lab: Numbered): string => `${directoryOf(lab)}/lab.json`;
 
+/** Of all labs that keep theirs. */
+export const KEPT_IMAGES = '/var/cache/ruche-lab';
+
 /** Shared by all hosts; none can be called so. */
-export const imagesOf = (lab: Numbered): string => `${directoryOf(lab)}/_images`;
+export const imagesOf = (lab: Pick<Lab, 'number' | 'keepsImages'>): string =>
+  lab.keepsImages === true ? KEPT_IMAGES : `${directoryOf(lab)}/_images`;
 
 /** Where a host keeps what it has. */
 export interface HostPaths {
@@ -48,6 +52,10 @@ export interface HostPaths {
   readonly state: string;
   readonly run: string;
   readonly log: string;
+  /** New with each cut of its power. */
+  readonly bootMark: string;
+  /** There from then on until it has started again. */
+  readonly off: string;
 }
 
 export function pathsOf(lab: Numbered, { name }: Pick<Host, 'name'>): HostPaths {
@@ -59,5 +67,7 @@ export function pathsOf(lab: Numbered, { name }: Pick<Host, 'name'>): HostPaths 
     state: `${directory}/state`,
     run: `${directory}/run`,
     log: `${directory}/daemon.log`,
+    bootMark: `${directory}/boot`,
+    off: `${directory}/off`,
   };
 }

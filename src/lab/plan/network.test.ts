@@ -13,8 +13,8 @@ test('namespaces come first, then the links between them, then what is in them',
     [
       `ip in the machine:
 link add ruche-lab3 type veth peer name uplink netns ruche-lab3
-link add host1 netns ruche-lab3 type veth peer name eth0 netns ruche-lab3-node1
-link add host2 netns ruche-lab3 type veth peer name eth0 netns ruche-lab3-node2
+link add host1 netns ruche-lab3 type veth peer name eth0 address 02:00:c6:12:03:0b netns ruche-lab3-node1
+link add host2 netns ruche-lab3 type veth peer name eth0 address 02:00:c6:12:03:0c netns ruche-lab3-node2
 address add 198.18.3.1/24 dev ruche-lab3
 link set ruche-lab3 up
 `,

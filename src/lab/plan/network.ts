@@ -22,12 +22,9 @@ const BRIDGE_ONLY = 'f=/proc/sys/net/bridge/bridge-nf-call-iptables; [ ! -e $f ]
 export function networkPlan(lab: Lab): readonly (readonly Batch[])[] {
   const key = keyOf(lab);
   const inside = lab.hosts.map((host) => namespaceOf(lab, host));
-  const pairs = lab.hosts.map(
-    (host) => `link add ${portOf(lab, host)} netns ${key} type veth peer name eth0 netns ${namespaceOf(lab, host)}`,
-  );
   const machine = [
     `link add ${key} type veth peer name uplink netns ${key}`,
-    ...pairs,
+    ...lab.hosts.map((host) => cable(lab, host)),
     `address add ${gatewayOf(lab)}/24 dev ${key}`,
     `link set ${key} up`,
   ];
@@ -42,6 +39,33 @@ export function networkPlan(lab: Lab): readonly (readonly Batch[])[] {
       ...lab.hosts.map((host) => ip(hostLink(lab, host), namespaceOf(lab, host))),
     ],
   ];
+}
+
+/**
+ * What gives a host, of which nothing runs any more, the network of a machine that has just started, with its cable pulled; one after the other.
+ * Also where that was begun before.
+ */
+export function renewalPlan(lab: Lab, host: Host): readonly Batch[] {
+  const [key, namespace, port] = [keyOf(lab), namespaceOf(lab, host), portOf(lab, host)];
+  const removal = [
+    'set -e',
+    `if ip -n ${key} -oneline link | grep -q ' ${port}@'; then ip -n ${key} link delete ${port}; fi`,
+    `if [ -e /run/netns/${namespace} ]; then ip netns delete ${namespace}; fi`,
+  ];
+  return [
+    { program: 'sh', text: `${removal.join('\n')}\n` },
+    ip([`netns add ${namespace}`, cable(lab, host)]),
+    ip([`link set dev ${port} master bridge0`], key),
+    ip(hostLink(lab, host), namespace),
+  ];
+}
+
+/** A host keeps its MAC, as a machine does: its neighbours remember it. */
+function cable(lab: Lab, host: Host): string {
+  const bytes = addressOf(lab, host).split('.');
+  const mac = ['02', '00', ...bytes.map((byte) => Number(byte).toString(16).padStart(2, '0'))].join(':');
+  const inside = `eth0 address ${mac} netns ${namespaceOf(lab, host)}`;
+  return `link add ${portOf(lab, host)} netns ${keyOf(lab)} type veth peer name ${inside}`;
 }
 
 function ip(lines: readonly string[], namespace?: string): Batch {
@@ -126,4 +150,8 @@ export function removalPlan(
   // nft deletes only what is there, and adding what is there changes nothing.
   const table = `table ip ${tableOf(lab)}`;
   return [{ program: 'nft', text: `add ${table}\ndelete ${table}\n` }, ...(lines.length === 0 ? [] : [ip(lines)])];
+}
+
+export function namespaceRemoval(namespaces: readonly string[]): Batch {
+  return ip(namespaces.map((name) => `netns delete ${name}`));
 }
