@@ -4,7 +4,7 @@ import { chmodSync, existsSync, mkdirSync, mkdtempSync, openSync, readdirSync, r
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { LONG } from '../test/e2e/harness/long.ts';
+import { FULL_SIZE, LONG } from '../test/e2e/harness/long.ts';
 import { oursInKernel } from './ours-in-kernel.ts';
 import { REPORT_FILE, type TestReport } from './test-report.ts';
 
@@ -49,8 +49,14 @@ const plans: readonly Step[] = [
   simulation('sim', '--seeds', SEEDS, '--require-coverage'),
   simulation('sim of managers', '--seeds', CLUSTER_SEEDS, '--managers', '3', '--require-coverage'),
 ];
+/** The unit tests play them at a tenth of their size. */
+const largePlans = ['join-storm', 'retained-tasks'].map((plan) => simulation(plan, '--plan', plan, '--seeds', '3'));
 /** Those that have not begun, the longest first. */
-const simulations = [...(playsAll ? plans.toReversed() : plans), simulation('self-test', '--self-test')];
+const simulations = [
+  ...(playsAll ? plans.toReversed() : plans),
+  simulation('self-test', '--self-test'),
+  ...(playsAll ? largePlans : []),
+];
 
 const checks: Step[] = [
   { name: 'types', command: ['node_modules/.bin/tsc', '-p', '.'] },
@@ -126,6 +132,7 @@ function run({ command, report }: Step, output: number | 'inherit'): Promise<num
         // All processors are busy: more threads for garbage wait for each other.
         NODE_OPTIONS: `--v8-pool-size=1 ${process.env.NODE_OPTIONS ?? ''}`,
         NODE_COMPILE_CACHE: compiled,
+        ...(playsAll && { [FULL_SIZE]: '1' }),
         ...(report !== undefined && { [REPORT_FILE]: report }),
       },
     });

@@ -44,6 +44,7 @@ async function cutOff(host: string): Promise<() => Promise<void>> {
 const troubles: readonly Trouble[] = [
   { what: 'leader killed', lasts: [0, 1_500], begin: async () => kill(await swarm.leader()) },
   { what: 'follower killed', lasts: [0, 1_500], begin: async (random) => kill(pick(random, await followers())) },
+  { what: 'worker killed', lasts: [0, 1_500], begin: async (random) => kill(pick(random, swarm.workers)) },
   { what: 'leader cut off', lasts: [2_000, 4_000], begin: async () => cutOff(await swarm.leader()) },
   { what: 'follower cut off', lasts: [1_000, 4_000], begin: async (random) => cutOff(pick(random, await followers())) },
   { what: 'worker cut off', lasts: [500, 2_000], begin: async (random) => cutOff(pick(random, swarm.workers)) },
@@ -109,6 +110,7 @@ test('managers that are killed and cut off lose no acknowledged write and show n
   await registers.readAll();
   const story = `seed ${seed}: ${told.join('; ')}: ${registers.counted()}`;
   console.log(story);
+  expect(registers.withoutWrites(), story).toEqual([]);
   expect(registers.history.violations(), story).toEqual([]);
   expect(await containers(), story).toEqual(before);
 

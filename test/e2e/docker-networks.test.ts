@@ -1,10 +1,13 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { Cluster } from './harness/cluster.ts';
 import { run, until } from './harness/command.ts';
 import { hasDockerd } from './harness/dockerd.ts';
+import { LONG } from './harness/long.ts';
+import { startNetworkPlugin } from './harness/network-plugin.ts';
 import { untilRunning } from './harness/services.ts';
+import { tapWire } from './harness/wire-tap.ts';
 
 /** Says who answers, and whose address it sees. */
 const WEB = `trap 'exit 0' TERM; nc -ll -p 80 -e sh -c 'echo $HOSTNAME; netstat -tn | grep :80' & wait`;
@@ -15,6 +18,8 @@ describe.runIf(hasDockerd)('networks of the swarm on a Docker Engine, beside a n
   let cluster: Cluster;
   beforeAll(async () => {
     cluster = await Cluster.start({ workers: 1, isWired: true, hasDockerNode: true });
+    // A daemon that is killed here may need more than the usual 3 s to be back, and its tasks are not to be replaced meanwhile.
+    await cluster.docker('swarm', 'update', '--dispatcher-heartbeat', '20s');
   }, 120_000);
   afterAll(() => cluster?.dispose(), 120_000);
 
@@ -75,18 +80,26 @@ describe.runIf(hasDockerd)('networks of the swarm on a Docker Engine, beside a n
     }
   });
 
+  test('a worker shows its own end beside its containers', async () => {
+    for (const network of ['ingress', 'front']) {
+      const names = ['network', 'inspect', network, '--format', '{{range .Containers}}{{println .Name}}{{end}}'];
+      const shown = (await cluster.node('node2').dockerOk(names)).split('\n');
+      expect(shown).toEqual(expect.arrayContaining([`${network}-endpoint`, expect.stringMatching(/^web\./)]));
+    }
+  });
+
   test('a port of the node alone leads to its own task there, also after a restart of the daemon', async () => {
     const node = cluster.node('node2');
-    const task = async () => (await node.dockerOk(['ps', '-q', '--filter', 'name=web[.]'])).trim();
+    const task = await node.dockerOk(['ps', '-q', '--filter', 'name=web[.]']);
     const ask = () => askedFrom(cluster.wire, '198.51.100.2', '8090');
-    expect(await ask()).toMatch(new RegExp(`^${await task()}\n.*198\\.51\\.100\\.100:`, 's'));
+    expect(await ask()).toMatch(new RegExp(`^${task}\n.*198\\.51\\.100\\.100:`, 's'));
     expect(await docker('service', 'ps', '--format', '{{.Ports}}', 'web')).toContain('*:8090->80/tcp');
     await node.kill();
     await node.launch();
     // A change of the networks there: what the node holds is planned anew.
     await create('late', WEB, '--constraint', 'node.hostname==node2', '--publish', 'mode=host,target=80');
     await untilRunning(cluster.manager, 'late');
-    expect(await ask()).toContain(await task());
+    expect(await ask()).toContain(task);
   });
 
   test('a network that each node has for itself is made by the engine, with the settings of that node', async () => {
@@ -188,6 +201,27 @@ describe.runIf(hasDockerd)('networks of the swarm on a Docker Engine, beside a n
     expect(here).toMatch(/^inner\.1\.\w+ open-endpoint$/);
   });
 
+  test('what a container started by hand says in an encrypted network is not read on the wire', {
+    tags: [LONG.name],
+  }, async () => {
+    await docker('network', 'create', '-d', 'overlay', '--attachable', '--opt', 'encrypted', 'secure');
+    await docker('network', 'create', '-d', 'overlay', '--attachable', 'insecure');
+    const echo = `trap 'exit 0' TERM; nc -ll -p 80 -e head -n 1 & wait`;
+    await create('echo', echo, '--network', 'secure', '--network', 'insecure', '--constraint', 'node.hostname==node1');
+    await untilRunning(cluster.manager, 'echo');
+    const heard = await tapWire(cluster.wire, 'p1');
+    for (const [network, words] of [
+      ['secure', 'said-secretly'],
+      ['insecure', 'said-openly'],
+    ] as const) {
+      const say = `until echo ${words} | nc -w 2 echo 80 | grep ${words}; do sleep 0.2; done`;
+      expect(
+        await cluster.node('node2').dockerOk(['run', '--rm', '--network', network, 'busybox', 'sh', '-c', say]),
+      ).toBe(words);
+    }
+    expect(await heard('said-openly')).not.toContain('said-secretly');
+  });
+
   test('an engine that restarts leaves traffic flowing under live-restore; without it tasks fail, say why and come back', async () => {
     const dockerd = engine();
     const restart = async (isLive: boolean) => {
@@ -226,5 +260,41 @@ describe.runIf(hasDockerd)('networks of the swarm on a Docker Engine, beside a n
     await until('the container by hand is back', async () =>
       (await cluster.manager.docker(['exec', inner, 'ping', '-c1', '-W1', '10.88.0.78'])).stdout.includes(' 0% packet'),
     );
+  });
+
+  test('a task is on a network of a plugin that one engine has, which gets its options', {
+    tags: [LONG.name],
+    timeout: 120_000,
+  }, async () => {
+    const node = cluster.node('node2');
+    const plugin = await startNetworkPlugin(cluster.entryOf('node2'));
+    onTestFinished(plugin.stop);
+    // An engine tells of a plugin that it has not installed itself as long as one of its networks has it.
+    await node.dockerOk(['network', 'create', '-d', plugin.name, 'first-use']);
+    const options = ['--scope', 'swarm', '--subnet', '10.99.0.0/24', '--opt', 'colour=blue'];
+    const plugins = () => docker('node', 'inspect', '--format', '{{.Description.Engine.Plugins}}', 'node2');
+    await until('the swarm hears of it', async () => (await plugins()).includes(plugin.name), 45_000);
+    await docker('network', 'create', '-d', plugin.name, ...options, 'foreign');
+    const service = [
+      'service',
+      'create',
+      '-q',
+      '-d',
+      '--no-resolve-image',
+      '--stop-signal',
+      'KILL',
+      '--name',
+      'plugged',
+    ];
+    await docker(...service, '--network', 'foreign', 'busybox', 'sleep', '9999');
+    await cluster.untilPlaces('plugged', (places) => places.join() === 'node2', 45_000);
+    const id = await node.dockerOk(['ps', '-q', '--filter', 'name=plugged']);
+    expect(await node.dockerOk(['exec', id, 'ip', '-o', '-4', 'address', 'show', 'foreign0'])).toContain(
+      'inet 10.99.0.',
+    );
+    expect(plugin.networks()).toEqual([{}, { colour: 'blue' }]);
+    await docker('service', 'rm', 'plugged');
+    await expect.poll(plugin.networks).toEqual([{}]);
+    await node.dockerOk(['network', 'rm', 'first-use']);
   });
 });

@@ -6,6 +6,7 @@ import type { NetworkId } from '../../src/model/index.ts';
 import { type KnownNetworks, type NetworkFinding, sandboxOf, tunnelAddress } from '../../src/network/index.ts';
 import { expectAsPlanned } from './harness/as-planned.ts';
 import { succeed, until } from './harness/command.ts';
+import { LONG } from './harness/long.ts';
 import { plannedNetwork, plannedNetworks } from './harness/planned-network.ts';
 import { HOSTS, nodeAddress, PlannedNodes } from './harness/planned-nodes.ts';
 import { tapWire } from './harness/wire-tap.ts';
@@ -136,6 +137,25 @@ test('without its tunnel a node says nothing, and it is made again', async () =>
   expect(await nodes.ask(nodes.namespace(2), 'tcp/10.78.2.13/80')).toBe('task3 10.78.2.12');
   expect(await nodes.ask(nodes.namespace(2), 'tcp/10.78.1.11/80')).toBe('task1 10.78.1.12');
   expect(await heard('task1')).not.toContain('task3');
+});
+
+test('what a stray hand does to the peers and the port of a tunnel is mended by itself', {
+  tags: [LONG.name],
+}, async () => {
+  const tunnels = `${nodes.owner(1)}-net-tunnels`;
+  const [device] = /ruche\.\w+/.exec(await succeed('ip', ['-n', tunnels, '-o', 'link'])) ?? [];
+  const [member, stranger] = [keys.get(2)?.[0]?.publicKey, (await newKey(9, 0)).publicKey];
+  const changes = [
+    `peer ${member} remove`,
+    `peer ${member} allowed-ips fd00::1/128`,
+    `peer ${stranger} allowed-ips fd00::2/128`,
+    'listen-port 5000',
+  ];
+  await nodes.breakInTurn(
+    1,
+    changes.map((change) => [tunnels, `wg set ${device} ${change}`]),
+  );
+  await until('packets pass again', () => nodes.pings(1, '10.78.2.12', 1));
 });
 
 test('who is no member any more reaches nobody', async () => {

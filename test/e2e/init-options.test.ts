@@ -57,7 +57,12 @@ test('networks are of the chosen pool, and their packets take the chosen link an
     ...untilStopped(),
   );
   await untilRunning(daemon(0), 'web', 2);
+  const chosen = 'iifname data ip saddr 203.0.113.1 ip daddr 203.0.113.2 udp dport 7789';
+  await onMachine(
+    1,
+    `nft 'table ip count { chain count { type filter hook prerouting priority 0; ${chosen} counter; }; }'`,
+  );
   const ping = ['exec', await docker(0, 'ps -q'), 'ping', '-c1', '-W2', await docker(1, 'ps -q')];
   await expect.poll(async () => (await daemon(0).docker(ping)).status).toBe(0);
-  expect(await onMachine(1, 'conntrack -L -p udp --dport 7789')).toContain('src=203.0.113.1 dst=203.0.113.2');
+  expect(await onMachine(1, 'nft list table ip count')).toMatch(/counter packets [1-9]/);
 });

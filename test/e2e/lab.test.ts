@@ -1,30 +1,19 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { writeFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { type AddressInfo, createServer } from 'node:net';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { addressOf, findLab, listLabs, pathsOf } from '../../src/lab/index.ts';
 import type { Node } from '../../src/model/index.ts';
 import { apiCallOk } from './harness/api-call.ts';
 import { importBusybox } from './harness/busybox.ts';
-import { run, until } from './harness/command.ts';
+import { run, succeed, until } from './harness/command.ts';
 import { lab, labOk, marksOf } from './harness/lab.ts';
-import { untilNoTrace } from './harness/traces.ts';
+import { expectNothingOf } from './harness/lab-traces.ts';
 
 const name = `e2e-${process.pid}`;
 const exec = (host: string, ...command: string[]) => labOk(['exec', '--lab', name, host, ...command]);
-
-/** Nothing names a lab any more: no process, mount, group, namespace, link, table or file. */
-async function expectNothingOf(marks: readonly string[]): Promise<void> {
-  await untilNoTrace(marks);
-  const links = (await run('ip', ['-oneline', 'link'])).stdout;
-  const tables = (await run('nft', ['list', 'tables'])).stdout;
-  for (const mark of marks) {
-    expect(`${links}\n${tables}`).not.toContain(mark);
-    if (mark.startsWith('/')) expect(existsSync(mark)).toBe(false);
-  }
-}
 
 describe('a lab', () => {
   let attached: ChildProcess;
@@ -109,6 +98,7 @@ describe('a lab', () => {
 
   test('loses a host with all that it runs, as by a power cut, and has it back with what it kept', async () => {
     const id = await exec('node3', 'docker', 'run', '-d', '--network', 'host', 'busybox', 'sleep', '1000');
+    await exec('node3', 'nft', 'add', 'table', 'ip', 'by_hand');
     await labOk(['kill', '--lab', name, 'node3']);
     expect(await reaches('hub', 'node3', 1)).toBe(false);
     expect((await run('pgrep', ['-f', id])).stdout).toBe('');
@@ -117,6 +107,24 @@ describe('a lab', () => {
     // For three seconds after the ping above the kernel asks who has the address; then it drops what has waited for the answer.
     await until('it is reached again', () => reaches('hub', 'node3', 1), 5_000);
     expect(await exec('node3', 'docker', 'ps', '-aq', '--no-trunc', '--filter', 'status=exited')).toBe(id);
+    expect(await exec('node3', 'docker', 'inspect', '--format', '{{.State.Error}}', id)).toBe(
+      'the machine was restarted while the container ran',
+    );
+    expect(await exec('node3', 'nft', 'list', 'tables')).not.toContain('by_hand');
+  });
+
+  test('reaches what the machine reaches, under the address of the machine', async () => {
+    const [outside, link, range] = [`ruche-outside-${process.pid}`, `ruche${process.pid}`, '198.19.255'];
+    const ip = (...lines: string[]) => succeed('ip', ['-batch', '-'], { input: `${lines.join('\n')}\n` });
+    await ip(`netns add ${outside}`);
+    onTestFinished(async () => void (await ip(`link delete ${link}`, `netns delete ${outside}`)));
+    await ip(`link add ${link} up type veth peer eth0 netns ${outside}`, `address add ${range}.1/30 dev ${link}`);
+    // As the lab does for the machine's ways out. The other end knows no way to the lab.
+    await writeFile(`/proc/sys/net/ipv4/conf/${link}/forwarding`, '1');
+    await succeed('ip', ['-netns', outside, '-batch', '-'], {
+      input: `address add ${range}.2/30 dev eth0\nlink set eth0 up\n`,
+    });
+    expect(await exec('node2', 'busybox', 'ping', '-c', '1', '-W', '5', `${range}.2`)).toContain('1 packets received');
   });
 
   test('has its published ports on the loopback of the machine, but for those that the machine needs', async () => {
@@ -165,6 +173,37 @@ describe('a lab', () => {
     await until('all are ready', allReady);
     await until('tasks run on all hosts', runsEverywhere);
   });
+
+  test('has a worker that comes back before its managers run what it had, but for what needs a secret', async () => {
+    const docker = (host: string, ...args: string[]) => exec(host, 'docker', ...args);
+    const create = ['service', 'create', '--detach', '--constraint', 'node.hostname==node3'];
+    await ask('hub', 'POST', '/secrets/create', { Name: 'word', Data: btoa('open') });
+    await ask('hub', 'POST', '/networks/create', { Name: 'inner', Driver: 'overlay' });
+    await docker('hub', ...create, '--name', 'locked', '--secret', 'word', 'busybox', 'sleep', '10000');
+    const serve = ['busybox', 'nc', '-ll', '-p', '80', '-e', 'echo', 'here'];
+    await docker('hub', ...create, '--name', 'kept', '--network', 'inner', '--publish', '31080:80', ...serve);
+    const running = async (service: string) => {
+      const filters = encodeURIComponent(JSON.stringify({ label: [`com.docker.swarm.service.name=${service}`] }));
+      const found = (await ask('node3', 'GET', `/containers/json?filters=${filters}`)) as { readonly Id: string }[];
+      return found.map(({ Id }) => Id).join();
+    };
+    const address = addressOf(await findLab(name), { name: 'node3' });
+    const answers = async () =>
+      (await run('busybox', ['nc', '-w', '1', address, '31080'], { input: '' })).stdout === 'here\n';
+    await until('both run', async () => (await running('locked')) !== '' && (await answers()));
+    const before = await running('kept');
+
+    await labOk(['kill', '--lab', name, 'hub', 'node3']);
+    await labOk(['start', '--lab', name, 'node3']);
+    await until('it serves without a manager', answers, 45_000);
+    expect([await running('kept'), await running('locked')]).toEqual([before, '']);
+    const { log } = pathsOf(await findLab(name), { name: 'node3' });
+    await expect.poll(() => readFile(log, 'utf8')).toContain('waiting for a manager to send secret word');
+
+    await labOk(['start', '--lab', name]);
+    await until('the secret is there again', async () => (await running('locked')) !== '');
+    await until('it still serves', answers);
+  }, 120_000);
 });
 
 describe('a lab that was not finished', () => {

@@ -77,12 +77,11 @@ test('where the floor has no filter at all, packets meet these and no more', asy
     {
       "machine": [
         "inet forward: 7",
-        "inet input: 1",
-        "inet output: 1",
-        "inet prerouting: 1",
+        "inet output: 2",
+        "inet prerouting: 2",
       ],
       "sandbox": [
-        "bridge prerouting: 2",
+        "bridge prerouting: 3",
         "inet prerouting: 2",
       ],
       "task": [],

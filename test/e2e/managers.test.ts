@@ -1,7 +1,8 @@
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { isDeepStrictEqual } from 'node:util';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { findLab, type Lab, pathsOf } from '../../src/lab/index.ts';
 import type { Node, Service } from '../../src/model/index.ts';
 import { apiCall, apiCallOk } from './harness/api-call.ts';
@@ -45,6 +46,9 @@ beforeAll(async () => {
   await labOk(['up', '--lab', name, '--managers', '3', '--workers', '1', '--memory', '1g']);
   found = await findLab(name);
   await importBusybox({ socket: socketOf('node1') });
+  await untilManagers('node3', (status) => status('node2') === 'Reachable' && status('node3') === 'Reachable');
+  const command = ['busybox', 'sh', '-c', 'echo started; exec sleep 86400'];
+  await docker('node2', 'service', 'create', '-q', '--name', 'web', '--mode', 'global', ...command);
 }, 120_000);
 afterAll(async () => {
   await lab(['down', '--lab', name]);
@@ -52,9 +56,6 @@ afterAll(async () => {
 }, 60_000);
 
 test('three managers: the cluster goes on when the leader dies, and any manager takes commands', async () => {
-  await untilManagers('node3', (status) => status('node2') === 'Reachable' && status('node3') === 'Reachable');
-  const command = ['busybox', 'sh', '-c', 'echo started; exec sleep 86400'];
-  await docker('node2', 'service', 'create', '-q', '--name', 'web', '--mode', 'global', ...command);
   expect((await docker('node3', 'service', 'logs', '--raw', 'web')).split('\n')).toEqual(Array(4).fill('started'));
 
   const leader = (await nodes('node2')).find(({ ManagerStatus }) => ManagerStatus === 'Leader')?.Hostname ?? '';
@@ -73,6 +74,53 @@ test('three managers: the cluster goes on when the leader dies, and any manager 
     'it has what it missed',
     async () => (await docker(leader, 'service', 'inspect', '--format', '{{.Spec.Labels.after}}', 'web')) === 'leader',
   );
+}, 120_000);
+
+test('each manager tells of what was done through any of them', async () => {
+  const managers = hosts.slice(0, 3);
+  const since = String(Math.floor(Date.now() / 1000) - 60);
+  for (const host of managers)
+    await apiCallOk(socketOf(host), 'POST', '/configs/create', { Name: `by-${host}`, Data: btoa('x') });
+  const window = ['--since', since, '--until', String(Math.ceil(Date.now() / 1000) + 2)];
+  const asked = ['events', ...window, '--filter', 'type=config', '--format', '{{.Action}} {{.Actor.Attributes.name}}'];
+  const told = await Promise.all(managers.map((host) => docker(host, ...asked)));
+  expect(told).toEqual(managers.map(() => managers.map((host) => `create by-${host}`).join('\n')));
+});
+
+test('a leader that is cut off with a worker takes no write, the others go on, and all are one again afterwards', async () => {
+  const leader = (await nodes('node2')).find(({ ManagerStatus }) => ManagerStatus === 'Leader')?.Hostname ?? '';
+  const [other = '', third = ''] = hosts.slice(0, 3).filter((host) => host !== leader);
+  const create = (host: string, Name: string) =>
+    apiCall(socketOf(host), 'POST', '/configs/create', { Name, Data: btoa('x') });
+  const areDown = async (...wanted: readonly string[]) => {
+    const { status, body } = await apiCall(socketOf(other), 'GET', '/nodes');
+    const down = status === 200 ? (body as Node[]).filter(({ Status }) => Status.State !== 'ready') : undefined;
+    const shown = down?.map(({ Description, Status }) => `${Description?.Hostname} ${Status.State}`).sort();
+    return isDeepStrictEqual(
+      shown,
+      wanted.map((host) => `${host} down`),
+    );
+  };
+  const containers = async (host: string) =>
+    ((await apiCallOk(socketOf(host), 'GET', '/containers/json')) as readonly unknown[]).length;
+  await until('all are ready and have their task', async () => (await areDown()) && (await containers(leader)) === 1);
+
+  onTestFinished(async () => void (await labOk(['heal', '--lab', name])));
+  await labOk(['partition', '--lab', name, `${leader} node4 / ${other} ${third}`]);
+  await until('the majority calls both down', () => areDown(leader, 'node4'), 45_000);
+  const noLeader = { status: 500, body: { message: expect.stringContaining('The swarm does not have a leader') } };
+  expect(await create(leader, 'of-the-minority')).toMatchObject(noLeader);
+  expect(await apiCall(socketOf(leader), 'GET', '/configs')).toMatchObject(noLeader);
+  expect((await create(other, 'of-the-majority')).status).toBe(201);
+  expect([await containers(leader), await containers('node4')]).toEqual([1, 1]);
+
+  await labOk(['heal', '--lab', name]);
+  await until('all are ready', () => areDown());
+  const names = ['config', 'ls', '--filter', 'name=of-the', '--format', '{{.Name}}'];
+  await expect.poll(() => docker(leader, ...names)).toBe('of-the-majority');
+  const replicas = () => docker(leader, 'service', 'ls', '--filter', 'name=web', '--format', '{{.Replicas}}');
+  await expect.poll(replicas).toBe('4/4');
+  await expect.poll(() => Promise.all(hosts.map(containers))).toEqual([1, 1, 1, 1]);
 }, 120_000);
 
 /** Writes by way of each manager in turn until it is stopped; gives what was acknowledged. */
@@ -131,6 +179,11 @@ test(
     const back = await lab(['restart', '--lab', name, 'node2']);
     expect(back.stderr).toContain('this swarm works with feature level 2');
     expect(back.stderr).toContain(`install Ruche ${LATER_VERSION} or a later one`);
+    const { state } = pathsOf(found, { name: 'node2' });
+    const files = () => succeed('find', [state, '-xdev', '-type', 'f', '-printf', '%p %s %T@\\n']);
+    const untouched = await files();
+    expect((await lab(['start', '--lab', name, 'node2'])).stderr).toContain('this swarm works with feature level 2');
+    expect(await files()).toBe(untouched);
     await laterLab('start', 'node2');
     expect(await runningOn('node2')).toBe(before[1]);
   },

@@ -35,8 +35,13 @@ test('a daemon tells whether it is ready, and what its swarm runs, by our names 
     'swarm_node_manager 1',
     'engine_daemon_container_states_containers{state="running"} 2',
     'ruche_starting_seconds_count 2',
+    'ruche_raft_leader 1',
   ];
   for (const line of lines) expect(text).toContain(`\n${line}\n`);
+  expect(text).toMatch(/\nruche_raft_term [1-9]/);
+  expect(text).toMatch(/\nruche_commit_seconds_count [1-9]/);
+  const ends = [...text.matchAll(/\nruche_certificate_expiry_timestamp_seconds\S* (\S+)/g)].map(([, at]) => Number(at));
+  expect(Math.round((Math.min(...ends) - Date.now() / 1000) / 86_400)).toBe(90);
   expect(text).toMatch(/\nruche_raft_sync_seconds_count [1-9]/);
   expect(text).toMatch(/\nruche_api_request_seconds_count\{class="write",code="2xx"\} [1-9]/);
 });

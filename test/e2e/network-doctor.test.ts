@@ -2,6 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { NetworkId } from '../../src/model/index.ts';
 import { examineRuleKinds, type NetworkFinding, type PublishedPort } from '../../src/network/index.ts';
+import { LONG } from './harness/long.ts';
 import { plannedNetwork, plannedNetworks, taskAddresses } from './harness/planned-network.ts';
 import { HOSTS, nodeAddress, PlannedNodes } from './harness/planned-nodes.ts';
 
@@ -87,6 +88,20 @@ test.each([
   expect((await nodes.in(namespace, ['sh', '-c', mend])).status).toBe(0);
 });
 
+test.each([
+  ['echoes alone are forwarded, as ufw lets them', 'forward', 'ip protocol tcp drop'],
+  ['answers of the name server may not leave', 'output', 'udp sport 53 drop'],
+])('%s: it names the rule, and what it says mends it', { tags: [LONG.name] }, async (_what, chain, rule) => {
+  await nodes.in(near, [
+    'nft',
+    `add table ip picky; add chain ip picky ${chain} ${hook(chain)}; add rule ip picky ${chain} ${rule}`,
+  ]);
+  const { firewall } = await amiss();
+  expect(firewall?.detail).toContain(`${rule} (ip picky ${chain})`);
+  await nodes.in(near, ['sh', '-c', firewall?.mend ?? '']);
+  expect(await amiss()).toEqual({});
+});
+
 test('finds nothing where all is well, or was mended', async () => {
   expect(await amiss()).toEqual({});
 });
@@ -102,9 +117,10 @@ test('where echoes pass and TCP does not, it names the offload that does that', 
 test('tells what is amiss elsewhere from what is amiss here', async () => {
   const drop = [`nft 'add chain inet wall input ${hook('input')}'`, 'nft add rule inet wall input udp dport 4789 drop'];
   await nodes.in(far, ['sh', '-c', ['nft add table inet wall', ...drop].join(';')]);
-  await nodes.in(near, ['nft', 'flush', 'ruleset']);
+  await nodes.in(near, ['nft', 'flush ruleset; add table ip filter; add chain ip filter ufw-user-input']);
   const found = await amiss();
   expect(found[other]?.detail).toContain('UDP port 4789 is blocked on the way');
+  expect(found[other]?.mend).toContain('ufw allow 4789/udp');
   expect(found.rules?.detail).toContain('there is no table');
   expect(found.names?.detail).toContain('a question of a task is not answered');
 });

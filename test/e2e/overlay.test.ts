@@ -2,11 +2,13 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
 import { isDeepStrictEqual } from 'node:util';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { NetworkId, ServiceId, TaskId } from '../../src/model/index.ts';
 import { type KnownNetworks, type KnownService, NAME_SERVER, sandboxOf } from '../../src/network/index.ts';
+import { uplinkOf } from '../../src/network/plan/names.ts';
 import { expectAsPlanned } from './harness/as-planned.ts';
 import { succeed, until } from './harness/command.ts';
+import { LONG } from './harness/long.ts';
 import { at, plannedNetwork, plannedNetworks, taskAddresses } from './harness/planned-network.ts';
 import { HOSTS, nodeAddress, OUTSIDER, PlannedNodes } from './harness/planned-nodes.ts';
 
@@ -44,13 +46,28 @@ test('what a node holds is what is planned, and the same again is nothing to do'
   for (const host of HOSTS) await expectAsPlanned(nodes, host);
 });
 
-test('however many connections tasks have, their nodes note a few hundred', async () => {
-  const toEachPort = 'for port in {1000..2999}; do echo x > /dev/udp/$0/$port; done';
-  expect((await nodes.inTask(1, 'bash', '-c', toEachPort, '10.77.1.12')).status).toBe(0);
-  const { stdout } = await nodes.onMachine(2, 'conntrack', '-L', '-p', 'udp', '--orig-src', nodeAddress(1));
-  const noted = stdout.trim().split('\n').length;
-  expect(noted).toBeGreaterThan(200);
-  expect(noted).toBeLessThanOrEqual(256);
+/** Has a task send by many connections: the packets of its node leave from nearly all ports that they may. */
+async function sendToEachPort(from: number, to: string): Promise<void> {
+  const script = 'for port in {1000..2999}; do echo x > /dev/udp/$0/$port; done';
+  expect((await nodes.inTask(from, 'bash', '-c', script, to)).status).toBe(0);
+}
+
+test('however many connections tasks have, their nodes note none, and a few hundred for the sake of a firewall', async () => {
+  const noted = async (host: number) => {
+    const { stdout } = await nodes.onMachine(host, 'conntrack', '-L', '-p', 'udp', '--orig-src', nodeAddress(1));
+    return stdout.split('\n').length - 1;
+  };
+  await sendToEachPort(1, '10.77.1.12');
+  expect([await noted(1), await noted(2)]).toEqual([0, 0]);
+  const firewall = `table inet wall { chain input { type filter hook input priority 0; policy drop; ct state new udp dport 4789 accept; }; }`;
+  expect((await nodes.onMachine(2, 'nft', firewall)).status).toBe(0);
+  await nodes.make(2, { ...knownOf(2, nodes), hasFirewall: true });
+  await sendToEachPort(1, '10.77.1.12');
+  expect(await nodes.pings(1, '10.77.1.12')).toBe(true);
+  expect(await noted(2)).toBeGreaterThan(200);
+  expect(await noted(2)).toBeLessThanOrEqual(256);
+  await nodes.onMachine(2, 'nft', 'delete table inet wall');
+  await nodes.make(2);
 });
 
 test('an internal network has no way out, and none has a way in', async () => {
@@ -193,6 +210,39 @@ test('what a stray hand breaks is mended by itself', async () => {
   await stop();
 });
 
+test('so are the switches that it turns, also of links and sandboxes that were made anew', {
+  tags: [LONG.name],
+}, async () => {
+  const demo = sandboxOf(nodes.owner(1), DEMO);
+  const localnet = `sysctl -q net/ipv4/conf/${uplinkOf(DEMO)}/route_localnet=0`;
+  const redirects = 'sysctl -q net.ipv4.conf.all.send_redirects=1';
+  await nodes.breakInTurn(1, [
+    [nodes.machine(1), localnet],
+    [demo, 'sysctl -q net.ipv6.conf.all.forwarding=0'],
+    [demo, redirects],
+    [nodes.machine(1), `ip netns delete ${demo}`],
+    [nodes.machine(1), localnet],
+    [demo, redirects],
+  ]);
+  expect(await nodes.pings(1, '10.77.1.12')).toBe(true);
+});
+
+test('so are the entries of a bridge, which go with it while those of the device for other nodes stay', async () => {
+  const demo = sandboxOf(nodes.owner(1), DEMO);
+  const entries = async () =>
+    (await succeed('bridge', ['-n', demo, 'fdb']))
+      .split('\n')
+      .filter((line) => line.endsWith('static'))
+      .sort();
+  const before = await entries();
+  await nodes.breakInTurn(1, [
+    [demo, 'ip link delete br0'],
+    [demo, 'bridge fdb delete 02:42:0a:4d:01:0c dev vx0 master'],
+  ]);
+  expect(before).toContain('02:42:0a:4d:01:0c dev vx0 master br0 static');
+  expect(await entries()).toEqual(before);
+});
+
 test('a task sends nothing under an address or MAC that is not its own', async () => {
   for (const address of ['10.77.1.50/24', 'fd77:1::50/64'])
     await nodes.inTask(1, 'ip', 'address', 'add', address, 'dev', 'eth0', 'nodad');
@@ -225,7 +275,7 @@ test('who is no member sends nothing into a network', async () => {
 /** How many packets that `match` have come to the programs of a namespace when `send` is done. */
 async function arrivingIn(namespace: string, match: string, send: () => Promise<unknown>): Promise<number> {
   const nft = (line: string) => succeed('nsenter', [`--net=/run/netns/${namespace}`, 'nft', line]);
-  await nft(`table inet count { chain count { type filter hook input priority 10; ${match} counter; }; }`);
+  await nft(`table inet count { chain count { type filter hook input priority 200; ${match} counter; }; }`);
   await send();
   const listing = await nft('list table inet count');
   await nft('delete table inet count');
@@ -243,6 +293,16 @@ async function expectNoWayToDataPath(namespace: string, host = 2, options = ''):
     arriving(host, `udp dport ${port} udp length 10`, datagram(namespace, `${nodeAddress(host)}:${port}${options}`));
   expect([await at(4788), await at(4789)]).toEqual([1, 0]);
 }
+
+test.each([
+  ['does not note', 'type filter hook prerouting priority -400; udp dport 4789 notrack', 4789],
+  ['translates', 'type nat hook prerouting priority -150; udp dport 4000 redirect to 4789', 4000],
+])('nor does a stranger whose packets a rule of somebody else %s', async (_what, chain, port) => {
+  expect((await nodes.onMachine(2, 'nft', `table ip other { chain other { ${chain}; }; }`)).stderr).toBe('');
+  const to = (at: number) => arriving(2, 'udp length 10', datagram(nodes.wire, `${nodeAddress(2)}:${at}`));
+  expect([await to(4788), await to(port)]).toEqual([1, 0]);
+  await nodes.onMachine(2, 'nft', 'delete table ip other');
+});
 
 test('a task does not pass for its node, whose packets others would put into any network', async () => {
   await expectNoWayToDataPath(nodes.namespace(1));
@@ -273,6 +333,81 @@ test('nor does a container on a bridge of Docker, by masquerade or forgery', asy
   );
   await expectNoWayToDataPath(namespace);
   for (const host of [1, 2]) await expectNoWayToDataPath(namespace, host, `,bind=${nodeAddress(3)}`);
+});
+
+test.each([
+  false,
+  true,
+])('a container that asks a node from the port of networks gets none of their packets for an answer; beside a firewall: %s', async (hasFirewall) => {
+  const namespace = `${nodes.owner(1)}-compose`;
+  await nodes.make(1, { ...knownOf(1, nodes), hasFirewall });
+  await nodes.onMachine(1, 'conntrack', '-F');
+  // As if rules of its engine had come ahead of ours, which give it another port.
+  const flow = `-p udp -s 172.30.0.2 -d ${nodeAddress(2)} --sport 4789 --dport $port -t 60 --src-nat ${nodeAddress(1)}`;
+  const ask = `for port in $(seq 49152 49183); do conntrack -I ${flow}; done`;
+  expect((await nodes.onMachine(1, 'sh', '-ec', ask)).status).toBe(0);
+  expect(await arrivingIn(namespace, 'udp dport 4789', () => sendToEachPort(2, '10.77.2.11'))).toBe(0);
+  await nodes.make(1);
+});
+
+test.each([
+  4789, 4790,
+])('neither a task nor a container leaves its node from port %d: what answers it would pass for packets of networks', async (port) => {
+  for (const from of [nodes.namespace(1), `${nodes.owner(1)}-compose`]) {
+    const send = (address: string) => datagram(from, `${address}:7,bind=:${port}`);
+    expect(await arriving(2, 'udp dport 7 udp sport > 49407', send(nodeAddress(2)))).toBe(1);
+    // It may be a node tomorrow.
+    expect(await arrivingIn(nodes.wire, 'udp dport 7 udp sport > 49407', send(OUTSIDER))).toBe(1);
+  }
+});
+
+test('nor does one ask from there under the address of another node, to which the answer would go', async () => {
+  for (const host of [1, 2]) {
+    const from = (port: number) =>
+      arriving(
+        host,
+        'udp dport 7',
+        datagram(`${nodes.owner(1)}-compose`, `${nodeAddress(host)}:7,bind=${nodeAddress(3)}:${port}`),
+      );
+    expect([await from(4788), await from(4789)]).toEqual([1, 0]);
+  }
+});
+
+test('all that holds where the link of a node is named as the bridges of Docker are', async () => {
+  const rename = async (from: string, to: string) => {
+    const script = `ip link set ${from} down; ip link set ${from} name ${to} up`;
+    expect((await nodes.onMachine(1, 'sh', '-ec', script)).stderr).toBe('');
+    await until('it is linked', () => nodes.pings(1, '10.77.1.12'));
+    await nodes.onMachine(1, 'conntrack', '-F');
+  };
+  await rename('eth0', 'br-lan');
+  onTestFinished(() => rename('br-lan', 'eth0'));
+  for (const from of [nodes.namespace(1), `${nodes.owner(1)}-compose`]) {
+    await expectNoWayToDataPath(from);
+    expect(await arriving(2, 'udp dport 7 udp sport > 49407', datagram(from, `${nodeAddress(2)}:7,bind=:4789`))).toBe(
+      1,
+    );
+  }
+});
+
+test('networks work where somebody else has put their packets into a zone', async () => {
+  const zone =
+    'table ip other { chain other { type filter hook prerouting priority -400; udp dport 4789 ct zone set 1; }; }';
+  expect((await nodes.onMachine(2, 'nft', zone)).stderr).toBe('');
+  expect(await nodes.pings(1, '10.77.1.12')).toBe(true);
+  await nodes.onMachine(2, 'nft', 'delete table ip other');
+});
+
+test('connections at the port of networks that are older than the rules end', async () => {
+  const flows = [
+    `-s ${OUTSIDER} -d ${nodeAddress(3)} --sport 7 --dport 4000 --dst-nat ${nodeAddress(3)}:4789`,
+    `-s 172.30.0.2 -d ${nodeAddress(2)} --sport 4789 --dport 7 --src-nat ${nodeAddress(3)}`,
+  ];
+  await nodes.make(3, { ...knownOf(3, nodes), members: [] });
+  for (const flow of flows)
+    expect((await nodes.onMachine(3, 'conntrack', ...`-I -p udp -t 60 ${flow}`.split(' '))).status).toBe(0);
+  await nodes.make(3);
+  expect((await nodes.onMachine(3, 'conntrack', '-L', '-p', 'udp', '--any-nat')).stdout).not.toContain('port=4789');
 });
 
 test('at the address of the name server a task reaches nothing else of its machine, and a neighbour nothing', async () => {

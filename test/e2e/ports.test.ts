@@ -223,7 +223,7 @@ test.each([
 test('a program keeps a port that is published on all nodes until it ends, and people see it with service and node', async () => {
   const program = listenOnMachine(8073);
   await untilAsked('machine', '127.0.0.1/8073', 'the machine');
-  await create('web', '-p', '8073:80', '-p', '8074:80');
+  await create('web', '-p', '8073:80', '-p', '8074:80', '-p', '8074:80/sctp');
   await untilAsked('outside', `${HOST}/8074`, `web ${OUTSIDER}`);
   expect(await ask('machine', '127.0.0.1/8073')).toBe('the machine');
   expect(await ask('outside', `${HOST}/8073`)).toBe('');

@@ -7,10 +7,11 @@ import { type Item, keyOf, textOf } from '../../src/network/plan/items.ts';
 import { knownNetworks, namespaceOf } from '../../src/network/plan/knowledge.ts';
 import { ruleLines, tableOf } from '../../src/network/plan/rules.ts';
 import { succeed } from './harness/command.ts';
+import { isFullSize } from './harness/long.ts';
 import { nodeIdOf, RandomNetworks } from './harness/random-networks.ts';
 
 /** `CHANGES=500 SEED=7` plays as many, from that seed. */
-const CHANGES = Number(process.env.CHANGES ?? 40);
+const CHANGES = Number(process.env.CHANGES ?? (isFullSize ? 500 : 40));
 const SEED = Number(process.env.SEED ?? Date.now() % 100_000);
 /** Between two looks at all hosts, which take longer than a change. */
 const CHANGES_PER_LOOK = 20;

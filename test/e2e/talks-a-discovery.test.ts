@@ -5,11 +5,12 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { addressOf, findLab, type Lab, pathsOf } from '../../src/lab/index.ts';
 import { succeed, until } from './harness/command.ts';
 import { labOk } from './harness/lab.ts';
+import { isFullSize } from './harness/long.ts';
 
-/** The talks' first demo, by the commands of its README, on three hosts. */
+/** The talks' first demo, by the commands of its README, on three hosts, or on the eight of `npm start`. */
 const README = 'examples/slip-poule/README.md';
 const name = `e2e-slip-${process.pid}`;
-const size = ['--lab', name, '--managers', '1', '--workers', '2'];
+const size = ['--lab', name, '--managers', isFullSize ? '3' : '1', '--workers', isFullSize ? '5' : '2'];
 
 let lab: Lab;
 let tools: string;

@@ -98,6 +98,11 @@ export class Cluster {
     return this.#networks.at(-1)?.entry.slice(1) ?? [];
   }
 
+  /** What a command begins with to run in the network of a node; only where each has one of its own. */
+  entryOf(name: string): readonly string[] {
+    return this.#networks[Number(name.slice('node'.length)) - 1]?.entry ?? [];
+  }
+
   /** The docker CLI on the manager, which must succeed; its trimmed output. */
   docker(...args: readonly string[]): Promise<string> {
     return this.manager.dockerOk(args);

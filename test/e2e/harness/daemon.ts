@@ -7,6 +7,7 @@ import { ownerOf } from '../../../src/daemon/engines/embedded.ts';
 import { ownPlace } from '../../../src/daemon/swarm/testing/place.ts';
 import { type ApiAnswer, apiCall, apiCallOk } from './api-call.ts';
 import { type CommandOptions, run, succeed, until } from './command.ts';
+import type { OwnMounts } from './mounts.ts';
 import type { OwnNetwork } from './network.ts';
 import { untilNoTrace } from './traces.ts';
 
@@ -23,6 +24,8 @@ export interface DaemonOptions {
   readonly runDirectory?: string;
   /** Instead of the machine's. */
   readonly network?: OwnNetwork;
+  /** Instead of the machine's. */
+  readonly mounts?: OwnMounts;
   /** Number of the user, and of his only group, who runs it instead of root. */
   readonly user?: number;
 }
@@ -90,7 +93,7 @@ export class Daemon {
 
   /** As `launch`, without waiting for it. */
   async spawn(program = 'dist/ruche.mjs'): Promise<ChildProcess> {
-    const { engine, dockerSocket, network, user } = this.#options;
+    const { engine, dockerSocket, mounts, network, user } = this.#options;
     const flags = [
       '--socket',
       this.socket,
@@ -104,7 +107,8 @@ export class Daemon {
     const config = await this.#writeConfiguration();
     const command = [process.execPath, program, 'daemon', '--config', config, ...flags];
     const as = user === undefined ? [] : ['setpriv', `--reuid=${user}`, `--regid=${user}`, '--clear-groups'];
-    const [first = '', ...args] = [...(network?.entry ?? []), ...as, ...command, '--engine', engine, ...docker];
+    const entry = [...(network?.entry ?? []), ...(mounts?.entry ?? [])];
+    const [first = '', ...args] = [...entry, ...as, ...command, '--engine', engine, ...docker];
     const child = spawn(first, args, { stdio: ['ignore', 'pipe', 'pipe'] });
     this.#process = child;
     this.#closed = once(child, 'close');

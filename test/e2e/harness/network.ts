@@ -40,6 +40,11 @@ export class OwnNetwork {
     return new OwnNetwork(name);
   }
 
+  /** One that somebody else has made, and removes. */
+  static of(name: string, host: string): OwnNetwork {
+    return new OwnNetwork(name, host);
+  }
+
   /** What a command begins with to run in it, in the same process. */
   get entry(): readonly string[] {
     return ['nsenter', `--net=/run/netns/${this.name}`];

@@ -1,13 +1,16 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { readdir } from 'node:fs/promises';
+import { isDeepStrictEqual } from 'node:util';
 import { systemClock } from '../../../src/daemon/system.ts';
 import type { TaskId } from '../../../src/model/index.ts';
 import {
   endedConnections,
+  type Follow,
   followProgram,
   KernelWatch,
   type KnownNetworks,
+  kernelSwitches,
   NetworkKernel,
   type NodePlan,
   planNode,
@@ -132,8 +135,10 @@ export class PlannedNodes {
   /** Has the host mend by itself what others break, until what it gives is called. */
   async guard(host: number): Promise<() => Promise<void>> {
     let mended = Promise.resolve();
+    const follow: Follow = (command, heard) => followProgram([...entry(this.machine(host)), ...command], heard);
     const watch = new KernelWatch({
-      follow: (command, heard) => followProgram([...entry(this.machine(host)), ...command], heard),
+      follow,
+      switches: kernelSwitches(follow),
       run: (command, input) => this.#succeed(this.machine(host), command, input),
       clock: systemClock(),
       log: { warn: (facts, event) => process.stderr.write(`${event}: ${JSON.stringify(facts)}\n`) },
@@ -151,7 +156,27 @@ export class PlannedNodes {
     return async () => {
       watch.close();
       await mended;
+      // What was being mended has begun it anew.
+      watch.close();
     };
+  }
+
+  /** Runs each command in its namespace, when the host has by itself put back what the one before changed. */
+  async breakInTurn(host: number, hands: ReadonlyArray<readonly [namespace: string, command: string]>): Promise<void> {
+    const isWhole = async () => {
+      const compared = await this.compare(host);
+      const isAll = compared.length === planNode(this.#known(host)).size - 1;
+      return isAll && compared.every(({ held, planned }) => isDeepStrictEqual(held, planned));
+    };
+    const stop = await this.guard(host);
+    try {
+      for (const [namespace, command] of hands) {
+        await this.#succeed(namespace, command.split(' '), '');
+        await until(`\`${command}\` is undone`, isWhole);
+      }
+    } finally {
+      await stop();
+    }
   }
 
   /** What a host holds of ours, and what it is to hold, by namespace: the same texts when all is as planned. */

@@ -28,10 +28,12 @@ const MOST_NETWORKS = 4;
 
 export const nodeIdOf = (host: number) => `node${host}` as NodeId;
 
-/** A cluster's networks, services and tasks as they come and go, and what its managers tell each node of them. */
+/** A cluster's nodes, networks, services and tasks as they come and go, and what its managers tell each node of them. */
 export class RandomNetworks {
   readonly #random: Random;
-  readonly #hosts: readonly number[];
+  readonly #machines: readonly number[];
+  /** Those that are nodes now. */
+  #hosts: readonly number[];
   #count = 0;
   readonly #ingress: Network = { id: 'ingress' as NetworkId, number: 0, isIngress: true, isInternal: false };
   #networks: readonly Network[] = [];
@@ -40,6 +42,7 @@ export class RandomNetworks {
 
   constructor(random: Random, hosts: readonly number[]) {
     this.#random = random;
+    this.#machines = hosts;
     this.#hosts = hosts;
   }
 
@@ -61,6 +64,8 @@ export class RandomNetworks {
       () => this.#addNetwork(),
       () => this.#removeNetwork(),
       () => (this.#random.below(4) === 0 ? this.#endTasks('host', this.#pick(this.#hosts)) : undefined),
+      () => (this.#random.below(4) === 0 ? this.#removeNode() : undefined),
+      () => this.#addNode(),
     ];
     // What is not possible now, is none.
     for (;;) {
@@ -76,6 +81,7 @@ export class RandomNetworks {
 
   /** All that a node is told: of the networks of its tasks, and of that of published ports while there are some. */
   factsFor(host: number): readonly NetworkFact[] {
+    if (!this.#hosts.includes(host)) return [];
     const hasPorts = this.#services.some(({ port }) => port !== undefined);
     const isIn = (at: number, network: Network) =>
       network.isIngress
@@ -139,6 +145,21 @@ export class RandomNetworks {
           };
         }),
     ];
+  }
+
+  #addNode(): string | undefined {
+    const host = this.#pick(this.#machines.filter((one) => !this.#hosts.includes(one)));
+    if (host === undefined) return undefined;
+    this.#hosts = [...this.#hosts, host];
+    return `host ${host} joins`;
+  }
+
+  #removeNode(): string | undefined {
+    const host = this.#pick(this.#hosts);
+    if (host === undefined) return undefined;
+    this.#endTasks('host', host);
+    this.#hosts = this.#hosts.filter((one) => one !== host);
+    return `host ${host} leaves`;
   }
 
   #addNetwork(): string | undefined {

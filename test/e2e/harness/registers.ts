@@ -104,6 +104,11 @@ export class Registers {
     this.#counts.set(key, (this.#counts.get(key) ?? 0) + 1);
   }
 
+  /** The managers that have acknowledged no write: a history says nothing of them. */
+  withoutWrites(): readonly string[] {
+    return [...this.#managers.keys()].filter((manager) => !this.#counts.has(`${manager} writes done`));
+  }
+
   /** How many operations each manager had, by what became of them. */
   counted(): string {
     return [...this.#counts]
