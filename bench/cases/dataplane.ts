@@ -1,25 +1,18 @@
 import type { ChildProcess } from 'node:child_process';
 import { ByHand } from '../dataplane/by-hand.ts';
 import { BusyNode } from '../dataplane/change.ts';
-import {
-  type Load,
-  latency,
-  requests,
-  reusePorts,
-  serve,
-  THROUGHPUT_PORT,
-  throughput,
-  untilServed,
-} from '../dataplane/load.ts';
+import { type Load, latency, requests, reusePorts, serve, throughput, untilServed } from '../dataplane/load.ts';
 import { type FirstAnswers, Newcomer } from '../dataplane/newcomer.ts';
 import { Product } from '../dataplane/product.ts';
-import type { Ways } from '../dataplane/ways.ts';
+import { THROUGHPUT_PORT, type Ways } from '../dataplane/ways.ts';
 import { alternate, type Bench, type BenchOptions, timed } from '../runner/bench.ts';
 import { type Result, summarise } from '../runner/statistics.ts';
 
 const ROUNDS = 15;
 const QUICK_ROUNDS = 2;
-const SECONDS = 2;
+/** Many and short: a shared processor changes its speed within seconds, and both of a pair are to meet the same. */
+const WAY_ROUNDS = 45;
+const SECONDS = 1;
 
 interface WayCase {
   readonly name: string;
@@ -32,6 +25,9 @@ interface WayCase {
 
 const wayCases: readonly WayCase[] = [
   { name: 'overlay throughput', way: 'overlay' },
+  { name: 'vip throughput', way: 'vip' },
+  { name: 'mesh local throughput', way: 'meshLocal' },
+  { name: 'mesh remote throughput', way: 'meshRemote' },
   { name: 'overlay requests', way: 'overlay', load: {} },
   { name: 'vip requests', way: 'vip', load: {} },
   { name: 'vip connections', way: 'vip', load: { isEachNew: true } },
@@ -45,16 +41,23 @@ const wayCases: readonly WayCase[] = [
   { name: 'mesh remote latency', way: 'meshRemote', load: { connections: 1 }, isLatency: true },
 ];
 
+/** What a stray hand does on a machine. */
+const damages = [
+  ['repair of all rules', 'nft flush ruleset'],
+  ['repair of a link', 'ip link delete ruche.portsofth'],
+] as const;
+
 const SERVICES = [10, 100, 1_000];
 
 /** What networks cost: each way beside the same devices and namespaces made by hand, with no more than one translation of an address. */
 export const bench: Bench = {
   name: 'dataplane',
   about:
-    'requests and bytes through networks, beside the same way built by hand; what a change costs; how soon a new task is found',
+    'requests and bytes through networks, beside the same way built by hand; how soon damage is mended; what a change costs; how soon a new task is found',
   async *run(options) {
     if (options.host !== undefined) return;
     yield* measureWays(options);
+    yield* measureRepairs(options);
     yield* measureChanges(options);
     yield* measureNewcomer(options);
   },
@@ -66,22 +69,21 @@ async function* measureWays({ only = '', quick, signal, progress }: BenchOptions
   const [product, floor] = [new Product(), new ByHand()];
   const servers: ChildProcess[] = [];
   try {
+    for (const one of [product, floor]) await one.begin();
+    servers.push(...serve(product.stations.task, floor.stations.task));
     for (const one of [product, floor]) {
-      await one.begin();
       for (const way of Object.values(one.ways)) await reusePorts(way);
-      servers.push(...serve(one.stations.task));
       for (const way of [...Object.values(one.ways), { ...one.ways.overlay, port: THROUGHPUT_PORT }])
         await untilServed(way);
     }
     for (const { name, way, load, isLatency } of wanted) {
       progress(name);
-      const seconds = quick ? 1 : SECONDS;
       const measure = ({ ways }: { readonly ways: Ways }) =>
         load === undefined
-          ? throughput(ways[way], seconds)
-          : (isLatency ? latency : requests)(ways[way], { ...load, seconds });
+          ? throughput(ways[way], SECONDS)
+          : (isLatency ? latency : requests)(ways[way], { ...load, seconds: SECONDS });
       const pair = { measure: () => measure(product), floor: () => measure(floor) };
-      const { samples, floor: limits } = await alternate(quick ? QUICK_ROUNDS : ROUNDS, pair, signal);
+      const { samples, floor: limits } = await alternate(quick ? QUICK_ROUNDS : WAY_ROUNDS, pair, signal);
       if (signal.aborted) return;
       yield summarise(
         { bench: 'dataplane', case: name, unit: load === undefined ? 'MB/s' : isLatency ? 'ms' : '1/s' },
@@ -93,6 +95,28 @@ async function* measureWays({ only = '', quick, signal, progress }: BenchOptions
     for (const server of servers) server.kill('SIGKILL');
     await product.end();
     await floor.end();
+  }
+}
+
+async function* measureRepairs({ only = '', quick, signal, progress }: BenchOptions): AsyncIterable<Result> {
+  const wanted = damages.filter(([name]) => name.includes(only));
+  if (wanted.length === 0 || signal.aborted) return;
+  const product = new Product();
+  let servers: readonly ChildProcess[] = [];
+  try {
+    await product.begin();
+    servers = serve(product.stations.task);
+    await untilServed(product.ways.meshLocal);
+    for (const [name, command] of wanted) {
+      progress(name);
+      const samples: number[] = [];
+      for (let round = 0; round < (quick ? QUICK_ROUNDS : ROUNDS) && !signal.aborted; round++)
+        samples.push(await product.repair(command));
+      if (!signal.aborted) yield summarise({ bench: 'dataplane', case: name, unit: 'ms' }, samples);
+    }
+  } finally {
+    for (const server of servers) server.kill('SIGKILL');
+    await product.end();
   }
 }
 

@@ -1,3 +1,4 @@
+import { until } from '../../test/e2e/harness/command.ts';
 import { LabSwarm } from '../../test/e2e/harness/lab-swarm.ts';
 import { Traffic } from '../../test/e2e/harness/traffic/traffic.ts';
 import type { Bench } from '../runner/bench.ts';
@@ -37,9 +38,13 @@ const steps: readonly Step[] = [
   { name: 'updated, stop first', take: update('stop-first', 'traffic:1') },
   {
     name: 'a node drained',
-    take: async (swarm, traffic) => {
-      const node = swarm.hosts.at(-1) ?? '';
+    take: async (_swarm, traffic) => {
+      const running = ['service', 'ps', 'served', '--filter', 'desired-state=running', '--format', '{{.Node}}'];
+      const nodes = async () => (await traffic.docker('node1', ...running)).split('\n');
+      // The first has the client.
+      const node = (await nodes()).find((name) => name !== 'node1') ?? '';
       await traffic.docker('node1', 'node', 'update', '--availability', 'drain', node);
+      await until('its tasks have left', async () => !(await nodes()).includes(node));
       await traffic.untilSettled(4);
       await traffic.docker('node1', 'node', 'update', '--availability', 'active', node);
     },
@@ -105,7 +110,8 @@ async function* measure(
   const [failures, slow] = [kinds.flatMap((calls) => calls.failures), kinds.flatMap((calls) => calls.slow)];
   yield summarise({ bench: 'steady-load', case: 'longer than 1 s', unit: 'requests' }, [slow.length]);
   yield summarise({ bench: 'steady-load', case: 'failed', unit: 'requests' }, [failures.length]);
-  // Where a server that has no part in it answers late too, the machine stood still.
-  const bad = [...failures, ...(floor.slow.length === 0 ? slow : [])].sort();
+  const noticed = [...failures, ...slow];
+  // Shown with them: where a server that has no part in it answers late at the same time, the machine stood still.
+  const bad = noticed.length === 0 ? [] : [...noticed, ...floor.slow].sort();
   if (bad.length > 0) throw new Error(`requests that clients noticed:\n${bad.join('\n')}`);
 }

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { readdir } from 'node:fs/promises';
 import { succeed } from '../../test/e2e/harness/command.ts';
-import { PUBLISHED, type Stations, TARGET, type Ways } from './ways.ts';
+import { PUBLISHED, type Stations, TARGET, THROUGHPUT_PORT, type Ways } from './ways.ts';
 
 const HOSTS = [1, 2] as const;
 type HostNumber = (typeof HOSTS)[number];
@@ -139,7 +139,7 @@ export class ByHand {
   }
 
   async #publish(host: HostNumber): Promise<void> {
-    const rule = `tcp dport ${PUBLISHED} dnat to ${task(SERVER)}:${TARGET};`;
+    const rule = `tcp dport ${PUBLISHED} dnat to ${task(SERVER)}:${TARGET}; tcp dport ${THROUGHPUT_PORT} dnat to ${task(SERVER)};`;
     await this.#rules(this.#machine(host), `type nat hook prerouting priority dstnat; ${rule}`);
   }
 

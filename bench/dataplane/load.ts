@@ -14,20 +14,20 @@ export function standIn(namespace: string, program: string, ...args: readonly st
   return spawn('nsenter', [`--net=/run/netns/${namespace}`, program, ...args], { stdio: 'ignore' });
 }
 
-/** Servers of HTTP on port 80 and of iperf3, as a task would have them. */
-export function serve(namespace: string): readonly ChildProcess[] {
+/** Servers of HTTP on port 80, one process for all, and of iperf3, as tasks would have them. */
+export function serve(first: string, ...others: readonly string[]): readonly ChildProcess[] {
   return [
-    standIn(namespace, process.execPath, join(import.meta.dirname, 'answer.ts')),
-    standIn(namespace, 'iperf3', '--server'),
+    standIn(first, process.execPath, join(import.meta.dirname, 'answer.ts'), ...others),
+    ...[first, ...others].map((namespace) => standIn(namespace, 'iperf3', '--server')),
   ];
 }
 
-/** Resolves when somebody takes connections at the end of a way. */
-export function untilServed({ from, host, port }: Way): Promise<unknown> {
+/** Resolves when somebody takes connections at the end of a way. Who times that gives each try less, for a packet may be lost. */
+export function untilServed({ from, host, port }: Way, trySeconds = 1): Promise<unknown> {
   const connect = [
     `--net=/run/netns/${from}`,
     'timeout',
-    '1',
+    String(trySeconds),
     'bash',
     '-c',
     'exec 3<> /dev/tcp/$0/$1',
@@ -71,9 +71,6 @@ async function wrk({ from, host, port }: Way, load: Load, wanted: RegExp): Promi
   if (found === null) throw new Error(`wrk said nothing like ${wanted}: ${said}`);
   return found;
 }
-
-/** Where iperf3 serves. */
-export const THROUGHPUT_PORT = 5201;
 
 /** Megabytes in a second that one connection carries. */
 export async function throughput({ from, host }: Way, seconds: number): Promise<number> {

@@ -1,9 +1,11 @@
 import type { NetworkId, ServiceId } from '../../src/model/index.ts';
 import type { KnownNetworks } from '../../src/network/index.ts';
 import { sandboxOf } from '../../src/network/plan/names.ts';
+import { succeed } from '../../test/e2e/harness/command.ts';
 import { at, plannedNetwork, plannedNetworks, taskAddresses } from '../../test/e2e/harness/planned-network.ts';
 import { nodeAddress, PlannedNodes } from '../../test/e2e/harness/planned-nodes.ts';
-import { PUBLISHED, type Stations, TARGET, type Ways } from './ways.ts';
+import { untilServed } from './load.ts';
+import { PUBLISHED, type Stations, TARGET, THROUGHPUT_PORT, type Ways } from './ways.ts';
 
 const TASKS = 'tasksofthebenchednodes000' as NetworkId;
 const OVERLAY = ['10.77.1.0/24'];
@@ -27,7 +29,10 @@ function knownOf(host: number, nodes: PlannedNodes): KnownNetworks {
   const ingress = { id: 'portsofthebenchednodes000' as NetworkId, vxlanId: 4096, subnets: INGRESS };
   return plannedNetworks(nodes, host, [
     plannedNetwork(nodes, host, { ...tasks, interface: 1, isWayOut: false, services: [web] }),
-    plannedNetwork(nodes, host, { ...ingress, published: [port] }),
+    plannedNetwork(nodes, host, {
+      ...ingress,
+      published: [port, { ...port, published: THROUGHPUT_PORT, target: THROUGHPUT_PORT }],
+    }),
   ]);
 }
 
@@ -57,6 +62,19 @@ export class Product {
       meshLocal: published(SERVER),
       meshRemote: published(CLIENT),
     };
+  }
+
+  /** From a command on the machine of the server's node until a client is served there again, ms; the node mends by itself meanwhile. */
+  async repair(command: string): Promise<number> {
+    const stop = await this.#nodes.guard(SERVER);
+    try {
+      await succeed('nsenter', [`--net=/run/netns/${this.stations.machine}`, ...command.split(' ')]);
+      const brokenAt = performance.now();
+      await untilServed(this.ways.meshLocal, 0.03);
+      return performance.now() - brokenAt;
+    } finally {
+      await stop();
+    }
   }
 
   async end(): Promise<void> {

@@ -17,3 +17,5 @@ export type Stations = Readonly<Record<'machine' | 'sandbox' | 'task', string>>;
 
 export const PUBLISHED = 8080;
 export const TARGET = 80;
+/** Where iperf3 serves, and is published. */
+export const THROUGHPUT_PORT = 5201;
