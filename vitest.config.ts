@@ -29,7 +29,7 @@ export default defineConfig({
         test: {
           ...shared,
           name: 'unit',
-          include: ['src/**/*.test.ts', 'test/tidy/**/*.test.ts', 'bench/**/*.test.ts', 'test/conformance/**/*.test.ts'],
+          include: ['{src,bench,tools}/**/*.test.ts', 'test/{tidy,conformance}/**/*.test.ts'],
           exclude: ['**/*.e2e.test.ts', simulator],
         },
       },
