@@ -9,7 +9,6 @@ const FIRST = [
   'cli-walk.e2e.test.ts',
   'chaos.test.ts',
   'first-light.test.ts',
-  'recorded.daemon.e2e.test.ts',
   'embedded-recovery.test.ts',
   'health.test.ts',
   'talks-c-scheduling.test.ts',
@@ -18,6 +17,13 @@ const FIRST = [
   'talks-a-discovery.test.ts',
   'slow-link.test.ts',
 ];
+
+/**
+ * Played before the others, with the processors to itself. It gives a roll-back of three tasks 7 s besides its monitor period: dockerd needs 2 of
+ * them, and all beside a cluster of busy daemons.
+ */
+const ALONE = 'test/conformance/recorded.daemon.e2e.test.ts';
+const ALL = ['test/e2e/**/*.test.ts', 'test/conformance/**/*.e2e.test.ts'];
 
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
@@ -36,7 +42,10 @@ class LongestFirst extends BaseSequencer {
  */
 export default defineConfig({
   test: {
-    include: ['test/e2e/**/*.test.ts', 'test/conformance/**/*.e2e.test.ts'],
+    projects: [
+      { extends: true, test: { name: 'alone', include: [ALONE], sequence: { groupOrder: 1 } } },
+      { extends: true, test: { name: 'together', include: ALL, exclude: [ALONE], sequence: { groupOrder: 2 } } },
+    ],
     tags: [LONG],
     pool: 'forks',
     isolate: false,

@@ -25,3 +25,8 @@ test('a difference that no call of the played groups showed is unused', () => {
   expect(judge(run, [listed], ['g']).unused).toEqual(['g: call']);
   expect(judge(run, [listed], ['other']).unused).toEqual([]);
 });
+
+test('a state that did not come is unexpected, also when the calls after it agree', () => {
+  const run = { ...playedWith(), waitsTimedOut: ['g: rollback completed'] };
+  expect(judge(run, [], ['g']).unexpected).toEqual(['g: rollback completed: waited for in vain']);
+});

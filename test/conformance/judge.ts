@@ -3,7 +3,7 @@ import type { Played, Run } from './player.ts';
 
 /** What a run shows that the list of differences does not say. All empty: the run is as expected. */
 export interface Verdict {
-  /** Calls that differ from the recording in a way that is on no list. */
+  /** Calls that differ from the recording in a way that is on no list, and states that were waited for in vain. */
   readonly unexpected: readonly string[];
   /** Calls that agree with the recording although a difference is listed: the list is out of date. */
   readonly agreeAfterAll: readonly string[];
@@ -13,7 +13,7 @@ export interface Verdict {
 
 /** Holds a run against the differences that are on purpose. `groups` are those that were played. */
 export function judge(run: Run, differences: readonly Difference[], groups: readonly string[]): Verdict {
-  const unexpected: string[] = [];
+  const unexpected = run.waitsTimedOut.map((wait) => `${wait}: waited for in vain`);
   const agreeAfterAll: string[] = [];
   const used = new Set<Difference>();
   for (const call of run.played) {
