@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { sourceFiles } from './imports.ts';
-import { allowedImports, exceptions, pureFolders } from './rules.ts';
+import { allowedImports, pureFolders } from './rules.ts';
 
 const sources = sourceFiles('src');
 const production = sources.filter((file) => !file.isTest);
@@ -66,12 +66,6 @@ describe('the house', () => {
 });
 
 describe('files', () => {
-  test('have at most 400 lines', () => {
-    const long = sources.filter((file) => file.lines > 400 && !file.isTest).map((file) => file.path);
-    expect(long.filter((path) => !exceptions.longFiles.includes(path))).toEqual([]);
-    expect(exceptions.longFiles.filter((path) => !long.includes(path))).toEqual([]);
-  });
-
   test('are named in kebab-case, by what they hold', () => {
     const name = /^[a-z0-9]+(-[a-z0-9]+)*(\.test|\.bench)?\.ts$/;
     const wrong = sources

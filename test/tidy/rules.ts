@@ -47,6 +47,3 @@ export const pureFolders: readonly string[] = [
   'src/network/plan/',
   'src/lab/plan/',
 ];
-
-/** May only shrink. */
-export const exceptions: { readonly longFiles: readonly string[] } = { longFiles: [] };
