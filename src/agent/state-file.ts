@@ -1,5 +1,5 @@
 import { type FileHandle, open, readFile } from 'node:fs/promises';
-import { replaceFile } from '../files/index.ts';
+import { replaceFile } from '../os/index.ts';
 import type { AgentStateStorage } from './ports.ts';
 
 /** The agent's state in one file of the node's disk, readable for its owner only. Its directory must exist. */

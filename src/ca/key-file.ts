@@ -2,7 +2,7 @@ import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import { mkdir, open } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { messageOf, Refusal } from '../base/index.ts';
-import { replaceFile } from '../files/index.ts';
+import { replaceFile } from '../os/index.ts';
 import { parseUnlockKey } from './unlock-key.ts';
 
 /** What only this node may know. `identity` is absent outside a cluster. */

@@ -1,7 +1,7 @@
 import { type FileHandle, open, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf, Refusal } from '../base/index.ts';
-import { tryLock } from '../files/index.ts';
+import { tryLock } from '../os/index.ts';
 import { makeDirectory } from './make-directory.ts';
 
 /**

@@ -2,7 +2,7 @@ import { mkdir, open, readdir, readFile, rename, rm, rmdir, stat } from 'node:fs
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Refusal } from '../base/index.ts';
-import { replaceFile } from '../files/index.ts';
+import { replaceFile } from '../os/index.ts';
 import { runCommand } from './command.ts';
 import { decodeLab, encodeLab, type Host, type Lab, type LabWish, MOST_LABS } from './plan/lab.ts';
 import { directoryOf, fileOf, LABS_DIRECTORY } from './plan/names.ts';

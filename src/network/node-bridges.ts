@@ -1,8 +1,8 @@
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { messageOf, Refusal, Unavailable } from '../base/index.ts';
-import { replaceFile } from '../files/index.ts';
 import type { NetworkFact, NodeId, TaskId } from '../model/index.ts';
+import { replaceFile } from '../os/index.ts';
 import type { NodeNetworksOptions } from './node-networks-options.ts';
 import { type BridgeLeases, type BridgeSurroundings, displacedTasks, withBridges } from './plan/bridges.ts';
 

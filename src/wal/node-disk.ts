@@ -1,7 +1,7 @@
 import { constants, readlinkSync, write, writeSync } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { syncDirectory } from '../files/index.ts';
+import { syncDirectory } from '../os/index.ts';
 import { type Disk, type DiskFile, DiskFull, type OpenFileOptions } from './disk.ts';
 
 /** Zeros are written in pieces of this size: the kernel keeps a piece together, and looks at all of it for each small write. */

@@ -1,8 +1,8 @@
 import { readFile } from 'node:fs/promises';
 import type { ConfigNetwork, ConfigNetworkStore } from '../../api/engine/index.ts';
 import { Refusal } from '../../base/index.ts';
-import { replaceFile } from '../../files/index.ts';
 import type { NetworkSettings } from '../../model/index.ts';
+import { replaceFile } from '../../os/index.ts';
 
 /** Networks of settings alone that people made on this node, in a file of its own. */
 export class ConfigNetworks implements ConfigNetworkStore {

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { messageOf, Refusal } from '../../base/index.ts';
-import { replaceFile } from '../../files/index.ts';
 import type { NodeId, NodeRole } from '../../model/index.ts';
+import { replaceFile } from '../../os/index.ts';
 import type { RemoteManager } from '../../rpc/index.ts';
 import type { Configuration } from '../configuration.ts';
 

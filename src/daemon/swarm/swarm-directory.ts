@@ -1,7 +1,7 @@
 import { access, mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf, Refusal, Unavailable } from '../../base/index.ts';
-import { replaceFile, syncDirectory } from '../../files/index.ts';
+import { replaceFile, syncDirectory } from '../../os/index.ts';
 import { holdsEntries } from '../../wal/index.ts';
 import type { Log } from '../log.ts';
 import { isDiskFull } from './start-retry.ts';

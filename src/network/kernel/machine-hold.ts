@@ -2,7 +2,7 @@ import { closeSync, existsSync, openSync } from 'node:fs';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import { Unavailable } from '../../base/index.ts';
-import { replaceFile, tryLock } from '../../files/index.ts';
+import { replaceFile, tryLock } from '../../os/index.ts';
 import { isOwnNamespace, LINK_PREFIX } from '../plan/names.ts';
 import type { RunOnText } from './kernel.ts';
 

@@ -1,7 +1,7 @@
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { replaceFile } from '../../../files/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
+import { replaceFile } from '../../../os/index.ts';
 import type { EngineContext } from '../context.ts';
 import { readHealth } from '../health/saved-health.ts';
 import { identify, isAlive, readIfThere } from '../host/process.ts';

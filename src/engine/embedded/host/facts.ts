@@ -1,7 +1,7 @@
 import { access, readFile } from 'node:fs/promises';
 import { arch, cpus, hostname, release, totalmem } from 'node:os';
 import { Refusal } from '../../../base/index.ts';
-import { readBoot } from '../../../files/index.ts';
+import { readBoot } from '../../../os/index.ts';
 import { type Capability, parseCapabilityMask } from '../security/capabilities.ts';
 import { limitCeilings, parseLimits } from '../security/rlimits.ts';
 import { parseSeccompProfile, type SeccompProfile } from '../security/seccomp.ts';

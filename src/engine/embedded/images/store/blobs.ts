@@ -3,7 +3,7 @@ import { renameSync, statSync } from 'node:fs';
 import { mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { assert, Refusal } from '../../../../base/index.ts';
-import { syncDirectory } from '../../../../files/index.ts';
+import { syncDirectory } from '../../../../os/index.ts';
 import { type Digest, digestOf, hexOf, isDigest } from '../digest.ts';
 import { explainDiskFull } from './files.ts';
 

@@ -2,7 +2,7 @@ import { readFileSync, statSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { messageOf, Refusal } from '../../../../base/index.ts';
-import { replaceFile } from '../../../../files/index.ts';
+import { replaceFile } from '../../../../os/index.ts';
 import { type Digest, isDigest } from '../digest.ts';
 import type { Compression } from '../layers/decompress.ts';
 import { explainDiskFull } from './files.ts';
