@@ -28,4 +28,4 @@ export type {
   SwarmControl,
   SwarmMembership,
 } from './ports.ts';
-export { type AddressRequest, resolveAddresses } from './swarm/addresses.ts';
+export { type AddressRequest, resolveAddresses } from './swarm/cluster/addresses.ts';

@@ -1,4 +1,4 @@
-import { json } from '../http/answer.ts';
+import { json } from '../http/response.ts';
 import type { Route } from '../http/router.ts';
 import type { LocalImages } from './local-images.ts';
 import { readObject } from './request-body.ts';

@@ -1,6 +1,6 @@
 import type { ContainerLogRecord } from '../../engine/index.ts';
 import { frame } from '../http/raw-stream.ts';
-import { fixedNanoseconds } from '../logs/log-frames.ts';
+import { fixedNanoseconds } from '../swarm/logs/log-frames.ts';
 
 /** Records as the bytes of the answer: framed, or raw with a terminal. */
 export async function* containerLogFrames(

@@ -4,4 +4,4 @@
  */
 export type { ConfigNetwork, ConfigNetworkStore } from './config-networks.ts';
 export type { Document, LocalImages } from './local-images.ts';
-export { createLocalPassage } from './passage.ts';
+export { createLocalPassage } from './backend.ts';

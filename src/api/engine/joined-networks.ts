@@ -1,6 +1,6 @@
 import { NETWORK_OPTION } from '../../engine/docker/index.ts';
 import { formatPrefix, parsePrefix } from '../../model/index.ts';
-import { givenNetwork, type ShownNetwork } from '../given-network.ts';
+import { givenNetwork, type ShownNetwork } from '../swarm/networks/attached-network.ts';
 
 /** Of a listed container, in the Engine API's shape. */
 export type ListedContainer = {

@@ -1,5 +1,5 @@
 import type { Readable } from 'node:stream';
-import type { Filters } from '../filters.ts';
+import type { Filters } from '../http/filters.ts';
 
 /** A document of the Engine API, as the engine made it: shown as it is. */
 export type Document = object;

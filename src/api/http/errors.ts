@@ -1,6 +1,6 @@
 import { type ErrorKind, messageOf, Refusal } from '../../base/index.ts';
 import type { ApiLog } from '../ports.ts';
-import { type Answer, json } from './answer.ts';
+import { type Answer, json } from './response.ts';
 
 /** The one table of error kinds and their statuses (behaviour reference 2.1). */
 export const statusOfKind: Readonly<Record<ErrorKind, number>> = {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { empty } from './answer.ts';
+import { empty } from './response.ts';
 import { type Route, Router } from './router.ts';
 
 const route = (method: Route['method'], path: string): Route => ({ method, path, handle: () => empty() });

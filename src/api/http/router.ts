@@ -1,5 +1,5 @@
 import { assert } from '../../base/index.ts';
-import type { Answer } from './answer.ts';
+import type { Answer } from './response.ts';
 import type { Exchange } from './exchange.ts';
 
 /** One endpoint. `path` is literal but for `{name}` (one segment) and `{name:.*}` (any number of them). */

@@ -7,11 +7,11 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { Refusal } from '../../base/index.ts';
 import type { EnginePassage } from '../ports.ts';
-import { type Answer, json, list } from './answer.ts';
+import { type Answer, json, list } from './response.ts';
 import type { Exchange } from './exchange.ts';
 import { bind } from './listeners.ts';
-import { LINGER_MS } from './raw-answer.ts';
-import { standardHeaders } from './respond.ts';
+import { LINGER_MS } from './socket-errors.ts';
+import { standardHeaders } from './response-writer.ts';
 import { Router } from './router.ts';
 import { ACTION_TIMEOUT_MS, createHttpServer, type HttpOptions } from './server.ts';
 

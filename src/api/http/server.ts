@@ -4,13 +4,13 @@ import type { Duplex } from 'node:stream';
 import type { TlsOptions } from 'node:tls';
 import { Refusal, Unavailable } from '../../base/index.ts';
 import type { ApiLog, EnginePassage, TimeRequest } from '../ports.ts';
-import type { Answer, AnswerHeaders } from './answer.ts';
-import { Crowd } from './crowd.ts';
+import type { Answer, AnswerHeaders } from './response.ts';
+import { Crowd } from './connection-limiter.ts';
 import { answerOfError } from './errors.ts';
 import { Exchange } from './exchange.ts';
 import { apiMinorOf, cleanTarget, parseTarget, type Target } from './path.ts';
-import { answerClientError, destroyAfterLinger } from './raw-answer.ts';
-import { writeAnswer } from './respond.ts';
+import { answerClientError, destroyAfterLinger } from './socket-errors.ts';
+import { writeAnswer } from './response-writer.ts';
 import type { RouteMatch, Router } from './router.ts';
 import { refuseUpgrade, serveUpgrade } from './upgrade.ts';
 

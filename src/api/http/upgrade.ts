@@ -2,11 +2,11 @@ import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { messageOf, Refusal } from '../../base/index.ts';
 import type { EnginePassage } from '../ports.ts';
-import type { AnswerHeaders } from './answer.ts';
+import type { AnswerHeaders } from './response.ts';
 import { statusOfKind } from './errors.ts';
 import { BODY_TIMEOUT_MS } from './exchange.ts';
 import { apiMinorOf, parseTarget } from './path.ts';
-import { endWithError } from './raw-answer.ts';
+import { endWithError } from './socket-errors.ts';
 import type { HttpOptions } from './server.ts';
 
 /** Bodies before a raw stream are options of `exec` and `attach`. */

@@ -1,5 +1,5 @@
 import { portsBesideEngine, type TaskNetwork } from '../../agent/index.ts';
-import type { NameServerFor } from '../../api/handover/index.ts';
+import type { NameServerFor } from '../../api/proxy/index.ts';
 import { messageOf } from '../../base/index.ts';
 import type { DriverPlugin, EngineConnection } from '../../engine/docker/index.ts';
 import type { Engine } from '../../engine/index.ts';

@@ -1,5 +1,5 @@
 import { pause } from '../../agent/index.ts';
-import { createDockerPassage } from '../../api/handover/index.ts';
+import { createDockerPassage } from '../../api/proxy/index.ts';
 import type { ApiEvent, EngineInfo } from '../../api/index.ts';
 import type { Clock } from '../../base/index.ts';
 import {

@@ -1,0 +1,460 @@
+import { once } from 'node:events';
+import { type createServer, request as httpRequest } from 'node:http';
+import { type AddressInfo, connect, type Socket } from 'node:net';
+import { PassThrough, type Readable } from 'node:stream';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { Refusal, Unavailable } from '../../base/index.ts';
+import type { ContainerInspect, ExecStream, LocalEngine } from '../../engine/index.ts';
+import type { ContainerId } from '../../model/index.ts';
+import { Router } from '../http/router.ts';
+import { createHttpServer, type HttpOptions } from '../http/server.ts';
+import type { LocalImages } from './local-images.ts';
+import { createLocalPassage } from './backend.ts';
+
+type Server = ReturnType<typeof createServer>;
+let server: Server;
+let stopping: AbortController;
+const calls: string[] = [];
+
+/** A process that gives back in capitals what it reads, and ends when its input ends. */
+function shouting(tty: boolean): ExecStream {
+  const stdin = new PassThrough();
+  return {
+    write: async (bytes) => {
+      stdin.write(bytes);
+    },
+    endInput: () => stdin.end(),
+    output: (async function* () {
+      if (!tty) yield { stream: 'stderr' as const, bytes: Buffer.from('ready\n') };
+      for await (const chunk of stdin)
+        yield { stream: 'stdout' as const, bytes: Buffer.from(String(chunk).toUpperCase()) };
+    })(),
+    resize: async (rows, columns) => {
+      calls.push(`${rows}x${columns}`);
+    },
+    close: () => calls.push('closed'),
+    exitCode: Promise.resolve(0),
+  };
+}
+
+// The routes read these fields alone.
+const running = {
+  Id: 'c1',
+  Name: '/web',
+  Config: { Tty: false, StopTimeout: 7 },
+  State: { Running: true },
+} as unknown as ContainerInspect;
+
+function engine(parts: Partial<LocalEngine>): LocalEngine {
+  const twin: Partial<LocalEngine> = {
+    findContainer: (id) => {
+      if (id !== 'c1') throw new Refusal('api-no-such-container', { id });
+      return id as ContainerId;
+    },
+    inspectContainer: async (id) => (id === 'c1' ? running : undefined),
+    keepVolumes: async () => undefined,
+    ...parts,
+  };
+  return twin as LocalEngine;
+}
+
+async function serve(parts: { containers?: Partial<LocalEngine>; images?: Partial<LocalImages> }): Promise<number> {
+  const log = { warn: () => undefined, error: () => undefined };
+  const options: HttpOptions = {
+    router: new Router([]),
+    fallback: new Router([]),
+    passage: createLocalPassage(engine(parts.containers ?? {}), (parts.images ?? {}) as LocalImages, {
+      all: [],
+      change: async () => undefined,
+    }),
+    log,
+    standard: { 'Api-Version': '1.51' },
+    stopping: stopping.signal,
+  };
+  server = createHttpServer(options);
+  server.listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  return (server.address() as AddressInfo).port;
+}
+
+beforeEach(() => {
+  calls.length = 0;
+  stopping = new AbortController();
+});
+afterEach(async () => {
+  stopping.abort();
+  server.closeAllConnections();
+  server.close();
+});
+
+function call(
+  port: number,
+  method: string,
+  path: string,
+  body?: string,
+): Promise<{ status: number; text: string; type: unknown }> {
+  return new Promise((resolve, reject) => {
+    const sent = httpRequest({ port, host: '127.0.0.1', method, path }, (response) => {
+      const chunks: Buffer[] = [];
+      response.on('data', (chunk: Buffer) => chunks.push(chunk));
+      response.on('end', () =>
+        resolve({
+          status: response.statusCode ?? 0,
+          text: Buffer.concat(chunks).toString(),
+          type: response.headers['content-type'],
+        }),
+      );
+    });
+    sent.on('error', reject);
+    sent.end(body);
+  });
+}
+
+async function upgrade(port: number, path: string, body: string): Promise<{ socket: Socket; head: string }> {
+  const socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true });
+  socket.write(
+    `POST ${path} HTTP/1.1\r\nHost: docker\r\nConnection: Upgrade\r\nUpgrade: tcp\r\nContent-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
+  );
+  const [head] = await once(socket, 'data');
+  return { socket, head: String(head) };
+}
+
+describe('a process that a client is connected to', () => {
+  test('half-close ends its input, and its output still arrives, framed', async () => {
+    const port = await serve({ containers: { startExec: async () => shouting(false) } });
+    const { socket, head } = await upgrade(port, '/v1.51/exec/e1/start', '{"Detach":false,"Tty":false}');
+    expect(head).toContain('101 UPGRADED');
+    expect(head).toContain('application/vnd.docker.multiplexed-stream');
+    socket.end('hello');
+    const received: Buffer[] = [Buffer.from(head.slice(head.indexOf('\r\n\r\n') + 4), 'latin1')];
+    for await (const chunk of socket) received.push(chunk as Buffer);
+    expect(Buffer.concat(received).toString('latin1')).toBe(
+      '\x02\0\0\0\0\0\0\x06ready\n' + '\x01\0\0\0\0\0\0\x05HELLO',
+    );
+    expect(calls).toEqual(['closed']);
+  });
+
+  test('a terminal that is gone before it got its size ends nothing: what the process wrote arrives', async () => {
+    const resize = () => Promise.reject(new Unavailable('engine-tool-failed', { tool: 'stty', why: 'no such device' }));
+    const port = await serve({ containers: { startExec: async () => ({ ...shouting(true), resize }) } });
+    const { socket, head } = await upgrade(port, '/exec/e1/start', '{"Tty":true,"ConsoleSize":[24,80]}');
+    expect(head).toContain('101 UPGRADED');
+    socket.end('hi');
+    expect(Buffer.concat(await Array.fromAsync(socket as AsyncIterable<Buffer>)).toString()).toBe('HI');
+    expect(calls).toEqual(['closed']);
+  });
+
+  test('with a terminal its output is raw, and the size is passed on', async () => {
+    const port = await serve({ containers: { startExec: async () => shouting(true) } });
+    const { socket, head } = await upgrade(port, '/exec/e1/start', '{"Tty":true,"ConsoleSize":[24,80]}');
+    expect(head).toContain('application/vnd.docker.raw-stream');
+    socket.end('hi');
+    const received: string[] = [];
+    for await (const chunk of socket) received.push(String(chunk));
+    expect(received.join('')).toBe('HI');
+    expect(calls).toEqual(['24x80', 'closed']);
+  });
+
+  test('a client that goes away closes it', async () => {
+    let closed: (() => void) | undefined;
+    const isClosed = new Promise<void>((resolve) => {
+      closed = resolve;
+    });
+    const endless: ExecStream = {
+      ...shouting(false),
+      output: (async function* () {
+        for (;;) yield { stream: 'stdout' as const, bytes: Buffer.alloc(65_536) };
+      })(),
+      close: () => closed?.(),
+    };
+    const port = await serve({ containers: { startExec: async () => endless } });
+    const { socket } = await upgrade(port, '/exec/e1/start', '{}');
+    socket.destroy();
+    await isClosed;
+  });
+
+  test('what can’t be started is an error with its status, not a stream', async () => {
+    const refusal = () => Promise.reject(new Refusal('api-no-such-exec', { id: 'e9' }));
+    const port = await serve({ containers: { startExec: refusal } });
+    const { head } = await upgrade(port, '/exec/e9/start', '{}');
+    expect(head).toMatch(/^HTTP\/1\.1 404 /);
+    expect(head).toContain('No such exec instance: e9');
+  });
+});
+
+test('the stream of an exec ends only when the process has, though its output ended before', async () => {
+  let end: (code: number) => void = () => undefined;
+  const exitCode = new Promise<number>((resolve) => {
+    end = resolve;
+  });
+  const port = await serve({ containers: { startExec: async () => ({ ...shouting(true), exitCode }) } });
+  const { socket } = await upgrade(port, '/exec/e1/start', '{"Tty":true}');
+  socket.end();
+  let isOver = false;
+  socket.resume().once('end', () => {
+    isOver = true;
+  });
+  await call(port, 'GET', '/containers/zzz/json');
+  expect(isOver).toBe(false);
+  end(7);
+  await once(socket, 'end');
+});
+
+describe('containers', () => {
+  test('a list is asked for with the filters and limits that were sent', async () => {
+    const asked: unknown[] = [];
+    const port = await serve({
+      containers: {
+        listContainerSummaries: (options) => {
+          asked.push(options);
+          return [{ Id: 'c1' }];
+        },
+      },
+    });
+    const filters = encodeURIComponent('{"label":{"a=b":true}}');
+    expect(await call(port, 'GET', `/containers/json?all=1&limit=3&filters=${filters}`)).toMatchObject({
+      text: '[{"Id":"c1"}]\n',
+    });
+    expect(asked).toEqual([{ all: true, limit: 3, filters: { label: ['a=b'] } }]);
+  });
+
+  test('sizes are looked for only when asked for: what was written, and that with the image', async () => {
+    const asked: unknown[] = [];
+    const port = await serve({
+      containers: {
+        listContainerSummaries: () => [
+          { Id: 'c1', ImageID: 'i1' },
+          { Id: 'c2', ImageID: 'gone' },
+          { Id: 'c3', ImageID: 'i1' },
+        ],
+        inspectContainer: async () => ({ ...running, Image: 'i1' }),
+        writtenSizes: async (ids) => {
+          asked.push(ids);
+          return ids.map((id) => ({ c1: 5, c2: 7 })[id as string] ?? -1);
+        },
+      },
+      images: {
+        inspect: (reference) => {
+          if (reference !== 'i1') throw new Refusal('image-unknown', { name: reference });
+          return { Size: 100 };
+        },
+      },
+    });
+    await call(port, 'GET', '/containers/json?size=0');
+    await call(port, 'GET', '/containers/c1/json');
+    expect(asked).toEqual([]);
+    expect(JSON.parse((await call(port, 'GET', '/containers/json?size=1')).text)).toEqual([
+      { Id: 'c1', ImageID: 'i1', SizeRw: 5, SizeRootFs: 105 },
+      { Id: 'c2', ImageID: 'gone', SizeRw: 7, SizeRootFs: 7 },
+      { Id: 'c3', ImageID: 'i1', SizeRw: -1, SizeRootFs: 100 },
+    ]);
+    expect(JSON.parse((await call(port, 'GET', '/containers/c1/json?size=true')).text)).toMatchObject({
+      SizeRw: 5,
+      SizeRootFs: 105,
+    });
+    expect(asked).toEqual([['c1', 'c2', 'c3'], ['c1']]);
+    expect(await call(port, 'GET', '/containers/json?limit=x')).toMatchObject({ status: 400 });
+  });
+
+  test('the container of a task is stopped by a restart and left to its service; over, it is not started again', async () => {
+    const asked: string[] = [];
+    const Labels = { 'com.docker.swarm.task.id': 't1', 'com.docker.swarm.service.name': 'web' };
+    let Status: ContainerInspect['State']['Status'] = 'running';
+    const port = await serve({
+      containers: {
+        inspectContainer: async () => ({
+          ...running,
+          Config: { Labels },
+          State: { ...running.State, Status, Running: Status === 'running' },
+        }),
+        startContainer: async () => void asked.push('start'),
+        stopContainer: async () => {
+          asked.push('stop');
+          Status = 'exited';
+        },
+      },
+    });
+    expect((await call(port, 'POST', '/containers/c1/restart')).status).toBe(204);
+    for (const path of ['restart', 'start'])
+      expect(await call(port, 'POST', `/containers/c1/${path}`)).toMatchObject({
+        status: 409,
+        text: expect.stringContaining('docker service update --force web'),
+      });
+    expect(asked).toEqual(['stop']);
+    Status = 'created';
+    expect((await call(port, 'POST', '/containers/c1/start')).status).toBe(204);
+    expect(asked).toEqual(['stop', 'start']);
+  });
+
+  test('counters carry those before them, from which clients take the use of processors; one shot does not wait', async () => {
+    let taken = 0;
+    const containerStats = async () => ({ read: `t${++taken}`, preread: 't0', cpu_stats: taken, precpu_stats: 0 });
+    const port = await serve({ containers: { containerStats } });
+    const one = await call(port, 'GET', '/containers/c1/stats?stream=0&one-shot=1');
+    expect(JSON.parse(one.text)).toEqual({ read: 't1', preread: 't0', cpu_stats: 1, precpu_stats: 0 });
+    const two = await call(port, 'GET', '/containers/c1/stats?stream=false');
+    expect(JSON.parse(two.text)).toEqual({ read: 't3', preread: 't2', cpu_stats: 3, precpu_stats: 2 });
+  });
+
+  test('a kill is answered when the container has ended, another signal when it was sent', async () => {
+    const asked: string[] = [];
+    const containers: Partial<LocalEngine> = {
+      killContainer: async (_id, signal) => void asked.push(signal),
+      waitContainer: async (_id, condition) => asked.push(condition),
+    };
+    const port = await serve({ containers });
+    expect((await call(port, 'POST', '/containers/c1/kill')).status).toBe(204);
+    expect((await call(port, 'POST', '/containers/c1/kill?signal=HUP')).status).toBe(204);
+    expect(asked).toEqual(['KILL', 'not-running', 'HUP']);
+  });
+
+  test('one that is not there is 404 with Docker’s words', async () => {
+    const port = await serve({});
+    expect(await call(port, 'GET', '/containers/zzz/json')).toMatchObject({
+      status: 404,
+      text: '{"message":"No such container: zzz"}\n',
+    });
+  });
+
+  test('stopping takes the grace that was sent, else the container’s own; starting a running one changes nothing', async () => {
+    const port = await serve({
+      containers: {
+        stopContainer: async (_id, graceMs) => {
+          calls.push(String(graceMs));
+        },
+      },
+    });
+    expect((await call(port, 'POST', '/containers/c1/stop?t=3')).status).toBe(204);
+    expect((await call(port, 'POST', '/containers/c1/stop')).status).toBe(204);
+    expect((await call(port, 'POST', '/containers/c1/start')).status).toBe(304);
+    expect((await call(port, 'POST', '/containers/c1/stop?t=x')).status).toBe(400);
+    expect(calls).toEqual(['3000', '7000']);
+  });
+
+  test('a running one is not removed without force', async () => {
+    const port = await serve({
+      containers: {
+        removeContainer: async (id) => {
+          calls.push(id);
+        },
+      },
+    });
+    expect(await call(port, 'DELETE', '/containers/c1')).toMatchObject({ status: 409 });
+    expect(calls).toEqual([]);
+    expect((await call(port, 'DELETE', '/containers/c1?force=1')).status).toBe(204);
+    expect(calls).toEqual(['c1']);
+  });
+
+  test.each([
+    ['/containers/c1/resize?h=1', 400],
+    ['/containers/c1/wait?condition=never', 400],
+    ['/containers/create', 400],
+    ['/containers/c1/exec', 400],
+    ['/containers/c1/update', 501],
+    ['/build', 501],
+  ])('POST %s without what it needs is %i and says why', async (path, status) => {
+    const port = await serve({});
+    const answer = await call(port, 'POST', path, '{}');
+    expect(answer.status).toBe(status);
+    expect(JSON.parse(answer.text).message).not.toBe('');
+  });
+
+  test('an image for another platform than the one that is asked for makes no container', async () => {
+    const requirePlatform = (reference: string, platform: string) => {
+      throw new Refusal('image-platform-mismatch', { name: reference, wanted: platform, actual: 'linux/amd64' });
+    };
+    const port = await serve({ images: { requirePlatform } });
+    expect(await call(port, 'POST', '/containers/create?platform=linux/arm64', '{"Image":"a"}')).toMatchObject({
+      status: 404,
+      text: expect.stringContaining('wanted linux/arm64, actual: linux/amd64'),
+    });
+  });
+
+  test('a cut body is refused in words', async () => {
+    const port = await serve({});
+    expect(await call(port, 'POST', '/containers/create', '{"Image":')).toMatchObject({ status: 400 });
+  });
+});
+
+test('disk usage: older clients get the virtual sizes of images and a size of the builder; trees are read once at a time', async () => {
+  let reads = 0;
+  const over = Promise.withResolvers<void>();
+  const usage = async () => {
+    reads += 1;
+    await over.promise;
+    return [];
+  };
+  const volumes = { usage } as unknown as LocalEngine['volumes'];
+  const images = { usage: () => ({ LayersSize: 5, Images: [{ Id: 'i', Size: 5 }] }) };
+  const port = await serve({ containers: { volumes, listContainerSummaries: () => [] }, images });
+  const asked = ['/v1.43/system/df?type=image', '/v1.44/system/df?type=image'].map((path) => call(port, 'GET', path));
+  const [older, newer] = await Promise.all(asked);
+  expect(JSON.parse(older?.text ?? '')).toEqual({ LayersSize: 5, Images: [{ Id: 'i', Size: 5, VirtualSize: 5 }] });
+  expect(JSON.parse(newer?.text ?? '')).toEqual({ LayersSize: 5, Images: [{ Id: 'i', Size: 5 }] });
+  let requests = 0;
+  server.on('request', () => {
+    requests += 1;
+    if (requests === 2) over.resolve();
+  });
+  const both = ['volume', 'volume'].map((type) => call(port, 'GET', `/v1.51/system/df?type=${type}`));
+  expect((await Promise.all(both)).map(({ text }) => JSON.parse(text))).toEqual([{ Volumes: [] }, { Volumes: [] }]);
+  expect(reads).toBe(1);
+});
+
+describe('images', () => {
+  async function* lines(fail: 'first' | 'later' | 'never') {
+    if (fail === 'first') throw new Refusal('api-no-such-container', { id: 'x' });
+    yield { status: 'Pulling' };
+    if (fail === 'later') throw new Error('connection lost');
+    yield { status: 'done' };
+  }
+
+  test('progress comes line by line; a late failure is told in the stream, an early one by status', async () => {
+    const port = await serve({ images: { pull: (reference) => lines(reference as 'never') } });
+    expect((await call(port, 'POST', '/images/create?fromImage=never')).text).toBe(
+      '{"status":"Pulling"}\r\n{"status":"done"}\r\n',
+    );
+    expect((await call(port, 'POST', '/images/create?fromImage=later')).text).toContain('"error":"connection lost"');
+    expect(await call(port, 'POST', '/images/create?fromImage=first')).toMatchObject({ status: 404 });
+  });
+
+  test('names with slashes and digests reach the engine whole', async () => {
+    const asked: string[] = [];
+    const remember = (reference: string): object => {
+      asked.push(reference);
+      return {};
+    };
+    const port = await serve({
+      images: {
+        inspect: remember,
+        tag: async (reference, target) => {
+          remember(`${reference} → ${target}`);
+        },
+        pull: (reference) => {
+          remember(reference);
+          return lines('never');
+        },
+      },
+    });
+    await call(port, 'GET', '/v1.50/images/registry:5000/a/b:v1/json');
+    await call(port, 'POST', '/images/a/b/tag?repo=registry:5000/c&tag=v2');
+    await call(port, 'POST', '/images/create?fromImage=a/b&tag=sha256:abc');
+    expect(asked).toEqual(['registry:5000/a/b:v1', 'a/b → registry:5000/c:v2', 'a/b@sha256:abc']);
+  });
+
+  test('an import streams the body to the engine with all its changes', async () => {
+    const port = await serve({
+      images: {
+        import: async function* (archive: Readable, options) {
+          let length = 0;
+          for await (const chunk of archive) length += (chunk as Buffer).length;
+          yield { status: `${length} ${options.reference} ${options.changes.join('|')}` };
+        },
+      },
+    });
+    const path = '/images/create?fromSrc=-&repo=busybox&tag=latest&changes=ENV%20A%3Db&changes=CMD%20sh';
+    expect((await call(port, 'POST', path, 'x'.repeat(100_000))).text).toContain(
+      '100000 busybox:latest ENV A=b|CMD sh',
+    );
+  });
+});

@@ -1,0 +1,95 @@
+import { Refusal } from '../../base/index.ts';
+import type { ExecCreate, ExecId, LocalEngine } from '../../engine/index.ts';
+import { execCreateSchema } from '../../model/index.ts';
+import { readDocument } from '../http/body.ts';
+import { type Answer, empty, json } from '../http/response.ts';
+import { type Exchange, MAX_SPEC_BYTES } from '../http/exchange.ts';
+import type { Route } from '../http/router.ts';
+import { terminalSize } from './containers.ts';
+import { areDetachKeys } from './detach-keys.ts';
+import { readObject } from './request-body.ts';
+import { processOutput } from './hijack.ts';
+
+/** Endpoints of processes that are started in a running container. A start with an upgrade is in `streams.ts`. */
+export function execRoutes(engine: LocalEngine): readonly Route[] {
+  return [
+    {
+      method: 'POST',
+      path: '/containers/{id}/exec',
+      handle: async (exchange) => {
+        const create = await readExecCreate(exchange);
+        const container = engine.findContainer(exchange.param('id'));
+        return json({ Id: await engine.createExec(container, create, exchange.signal) }, 201);
+      },
+    },
+    {
+      method: 'GET',
+      path: '/exec/{id}/json',
+      handle: async (exchange) => {
+        const found = engine.inspectExec(execIdOf(exchange));
+        if (found === undefined) throw new Refusal('api-no-such-exec', { id: exchange.param('id') });
+        return json(found);
+      },
+    },
+    {
+      method: 'POST',
+      path: '/exec/{id}/resize',
+      handle: async (exchange) => {
+        const { rows, columns } = terminalSize(exchange.query);
+        await engine.resizeExec(execIdOf(exchange), rows, columns);
+        return empty();
+      },
+    },
+    {
+      method: 'POST',
+      path: '/exec/{id}/start',
+      deadline: 'unbounded',
+      handle: (exchange) => start(engine, exchange),
+    },
+  ];
+}
+
+const execIdOf = (exchange: Exchange): ExecId => exchange.param('id') as ExecId;
+
+/** A start without upgrade: detached, or with the output as the answer's body and no input. */
+async function start(engine: LocalEngine, exchange: Exchange): Promise<Answer> {
+  const options = readExecStart(readObject(await exchange.readBody(MAX_SPEC_BYTES)));
+  const id = execIdOf(exchange);
+  if (options.detach) {
+    await engine.startExecDetached(id, exchange.signal);
+    return empty();
+  }
+  const stream = await engine.startExec(id, exchange.signal);
+  stream.endInput();
+  return {
+    kind: 'stream',
+    status: 200,
+    contentType: 'application/vnd.docker.raw-stream',
+    chunks: processOutput(stream, options.tty),
+  };
+}
+
+/** What `POST /exec/{id}/start` asks for. */
+export function readExecStart(body: Record<string, unknown>): {
+  readonly detach: boolean;
+  readonly tty: boolean;
+  readonly size?: { readonly rows: number; readonly columns: number };
+} {
+  const options = { detach: body.Detach === true, tty: body.Tty === true };
+  const size = body.ConsoleSize;
+  if (!Array.isArray(size) || typeof size[0] !== 'number' || typeof size[1] !== 'number') return options;
+  return { ...options, size: { rows: size[0], columns: size[1] } };
+}
+
+async function readExecCreate(exchange: Exchange): Promise<ExecCreate> {
+  const {
+    Cmd = [],
+    ConsoleSize: size = [],
+    DetachKeys: keys = '',
+    ...create
+  } = await readDocument(exchange, execCreateSchema, MAX_SPEC_BYTES);
+  if (Cmd.length === 0) throw new Refusal('exec-without-command');
+  if (keys !== '' && !areDetachKeys(keys)) throw new Refusal('exec-detach-keys-invalid', { keys });
+  const [height = 0, width = 0] = size.map(Number);
+  return { ...create, Cmd, ...(height > 0 && width > 0 && { ConsoleSize: [height, width] }) };
+}

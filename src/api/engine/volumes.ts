@@ -1,0 +1,58 @@
+import { Refusal } from '../../base/index.ts';
+import type { LocalVolumes } from '../../engine/index.ts';
+import { volumeCreateSchema } from '../../model/index.ts';
+import { readDocument } from '../http/body.ts';
+import { type Filters, parseFilters } from '../http/filters.ts';
+import { type Answer, empty, json } from '../http/response.ts';
+import { type Exchange, MAX_SPEC_BYTES } from '../http/exchange.ts';
+import { flag } from '../http/query.ts';
+import type { Route } from '../http/router.ts';
+
+/** API 1.42 made `POST /volumes/prune` spare volumes with names, unless the filter `all` is set. */
+const PRUNE_SPARES_NAMED = 42;
+
+/** Volume endpoints on the daemon's own engine. */
+export function volumeRoutes(volumes: LocalVolumes): readonly Route[] {
+  return [
+    {
+      method: 'GET',
+      path: '/volumes',
+      handle: ({ query }) => json({ Volumes: volumes.list(parseFilters(query)), Warnings: null }),
+    },
+    { method: 'POST', path: '/volumes/create', handle: (exchange) => create(volumes, exchange) },
+    {
+      method: 'POST',
+      path: '/volumes/prune',
+      deadline: 'unbounded',
+      handle: async (exchange) => json(await volumes.prune(pruneFilters(exchange))),
+    },
+    {
+      method: 'GET',
+      path: '/volumes/{name:.*}',
+      handle: (exchange) => json(volumes.inspect(exchange.param('name'))),
+    },
+    {
+      method: 'DELETE',
+      path: '/volumes/{name:.*}',
+      deadline: 'unbounded',
+      handle: async (exchange) => {
+        await volumes.remove(exchange.param('name'), { force: flag(exchange.query, 'force') });
+        return empty(204);
+      },
+    },
+  ];
+}
+
+async function create(volumes: LocalVolumes, exchange: Exchange): Promise<Answer> {
+  const wish = await readDocument(exchange, volumeCreateSchema, MAX_SPEC_BYTES);
+  if (wish.ClusterVolumeSpec !== undefined) throw new Refusal('not-built-yet', { what: 'creating cluster volumes' });
+  const { Name: name = '', Driver: driver = '', DriverOpts: options = {}, Labels: labels = {} } = wish;
+  return json(await volumes.create({ name, driver, options, labels }), 201);
+}
+
+function pruneFilters({ query, apiMinor }: Exchange): Filters {
+  const filters = parseFilters(query);
+  if (apiMinor >= PRUNE_SPARES_NAMED) return filters;
+  if (filters.has('all')) throw new Refusal('invalid-filter', { key: 'all' });
+  return new Map([...filters, ['all', ['true']]]);
+}

@@ -1,0 +1,83 @@
+import { Refusal } from '../../../base/index.ts';
+import {
+  type SwarmInitRequest,
+  type SwarmJoinRequest,
+  swarmInitRequestSchema,
+  swarmJoinRequestSchema,
+} from '../../../model/index.ts';
+import { readDocument } from '../../http/body.ts';
+import { type Answer, empty, json } from '../../http/response.ts';
+import { type Exchange, MAX_SPEC_BYTES } from '../../http/exchange.ts';
+import { flag } from '../../http/query.ts';
+import { managerOf } from '../manager-access.ts';
+import type { ApiPorts } from '../../ports.ts';
+import { requireListenAddress, resolveAddresses, stayingAt } from './addresses.ts';
+import { acceptInit, availabilityOf } from './spec.ts';
+
+/** `POST /swarm/init`: everything is checked before anything is made. Answers the node's id. */
+export async function initSwarm(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+  const sent: SwarmInitRequest = await readDocument(exchange, swarmInitRequestSchema, MAX_SPEC_BYTES);
+  const membership = ports.swarm.membership();
+  const { kind } = membership;
+  const isForced = sent.ForceNewCluster === true && kind !== 'inactive';
+  if (isForced) managerOf(ports.swarm);
+  // While it becomes a member or leaves, what it is busy with is the answer.
+  else if (kind !== 'inactive' && kind !== 'pending') throw new Refusal('already-in-swarm');
+  requireListenAddress(sent);
+  const request = acceptInit(sent, exchange.apiMinor);
+  const interfaces = ports.swarm.interfaces();
+  const asked = isForced && kind === 'active' ? stayingAt(request, membership.place, interfaces) : request;
+  const addresses = resolveAddresses(asked, interfaces, true);
+  if (addresses.advertise === undefined) throw new Refusal('advertise-address-none');
+  const authority = sent.Spec?.CAConfig;
+  const init = { request, ...addresses, advertise: addresses.advertise, ...(authority && { authority }) };
+  const { swarm } = ports;
+  return json(await (isForced ? swarm.forceNewCluster(init, exchange.signal) : swarm.init(init, exchange.signal)));
+}
+
+/** `POST /swarm/join`. */
+export async function joinSwarm(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+  const sent: SwarmJoinRequest = await readDocument(exchange, swarmJoinRequestSchema, MAX_SPEC_BYTES);
+  const isMember = ports.swarm.membership().kind !== 'inactive';
+  if (isMember && !ports.swarm.hasLostManagers(sent.JoinToken ?? '')) throw new Refusal('already-in-swarm');
+  requireListenAddress(sent);
+  if ((sent.RemoteAddrs ?? []).length === 0) throw new Refusal('remote-address-missing');
+  const addresses = resolveAddresses(sent, ports.swarm.interfaces(), false);
+  const request = { ...sent, Availability: availabilityOf(sent.Availability) };
+  await ports.swarm.join({ request, ...addresses }, exchange.signal);
+  return empty();
+}
+
+/** `POST /swarm/leave`. A manager leaves only by force: its cluster's state may go with it. */
+export async function leaveSwarm(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+  if (ports.swarm.membership().kind === 'inactive') throw new Refusal('not-in-swarm');
+  if (!flag(exchange.query, 'force') && !isDemoted(ports)) refuseManager(ports);
+  await ports.swarm.leave(exchange.signal);
+  return empty();
+}
+
+/** Nobody counts on a manager any more that was made a worker, though it may not have heard of that yet. */
+function isDemoted({ swarm }: ApiPorts): boolean {
+  const membership = swarm.membership();
+  const nodeId = 'nodeId' in membership ? membership.nodeId : undefined;
+  return nodeId !== undefined && swarm.manager()?.view().get('node', nodeId)?.Spec.Role === 'worker';
+}
+
+function refuseManager(ports: ApiPorts): void {
+  const view = ports.swarm.manager()?.view();
+  if (view === undefined) {
+    const membership = ports.swarm.membership();
+    if (membership.kind === 'locked') throw new Refusal('leave-locked');
+    // One that is starting, can't start or is cut off counts for the others all the same, and may have the only state there is.
+    if ('isManager' in membership && membership.isManager === true) throw new Refusal('leave-manager');
+    return;
+  }
+  const managers = [...view.list('node')].filter((node) => node.ManagerStatus !== undefined);
+  const reachable = managers.filter((node) => node.ManagerStatus?.Reachability === 'reachable').length;
+  if (managers.length <= 1) throw new Refusal('leave-last-manager');
+  const left = reachable - 1;
+  if (left < Math.floor(managers.length / 2) + 1) {
+    throw new Refusal('leave-loses-quorum', { left, total: managers.length });
+  }
+  throw new Refusal('leave-manager');
+}

@@ -1,0 +1,99 @@
+import { Refusal, Unavailable } from '../../../base/index.ts';
+import type { Cluster, SwarmSpec, SwarmUnlockRequest } from '../../../model/index.ts';
+import { acceptSwarmSpec, swarmSpecSchema, swarmUnlockRequestSchema } from '../../../model/index.ts';
+import type { Transaction, View } from '../../../store/index.ts';
+import { readDocument } from '../../http/body.ts';
+import { type Answer, empty, json } from '../../http/response.ts';
+import { type Exchange, MAX_SPEC_BYTES } from '../../http/exchange.ts';
+import { plainStrictFlag, versionOf } from '../../http/query.ts';
+import type { Route } from '../../http/router.ts';
+import { commit, freshView, managerOf } from '../manager-access.ts';
+import type { ApiPorts, SwarmControl } from '../../ports.ts';
+import { showSwarm } from '../representation.ts';
+import { initSwarm, joinSwarm, leaveSwarm } from './membership.ts';
+
+export function swarmRoutes(ports: ApiPorts): readonly Route[] {
+  return [
+    { method: 'POST', path: '/swarm/init', handle: (exchange) => initSwarm(ports, exchange) },
+    { method: 'POST', path: '/swarm/join', handle: (exchange) => joinSwarm(ports, exchange) },
+    { method: 'POST', path: '/swarm/leave', handle: (exchange) => leaveSwarm(ports, exchange) },
+    { method: 'GET', path: '/swarm', handle: (exchange) => inspectSwarm(ports, exchange) },
+    { method: 'POST', path: '/swarm/update', handle: (exchange) => updateSwarm(ports, exchange) },
+    { method: 'GET', path: '/swarm/unlockkey', handle: (exchange) => unlockKey(ports, exchange) },
+    { method: 'POST', path: '/swarm/unlock', handle: (exchange) => unlock(ports, exchange) },
+  ];
+}
+
+async function inspectSwarm(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+  const view = await freshView(ports.swarm, exchange.signal);
+  return json(showSwarm(clusterOf(view), exchange.apiMinor));
+}
+
+async function updateSwarm(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+  const sent: SwarmSpec = await readDocument(exchange, swarmSpecSchema, MAX_SPEC_BYTES);
+  const version = versionOf(exchange.query, 'swarm');
+  const rotation = {
+    worker: plainStrictFlag(exchange.query, 'rotateWorkerToken'),
+    manager: plainStrictFlag(exchange.query, 'rotateManagerToken'),
+    unlockKey: plainStrictFlag(exchange.query, 'rotateManagerUnlockKey'),
+  };
+  const before = clusterOf(await freshView(ports.swarm, exchange.signal));
+  const Spec = acceptSwarmSpec(sent, exchange.apiMinor);
+  if (version !== before.Version.Index) throw new Refusal('update-out-of-sequence');
+  const rooted = await ports.swarm.changeRoot(before, sent.CAConfig);
+  await commit(ports.swarm, exchange.signal, 'the swarm', (view) => {
+    const cluster = clusterOf(view);
+    const isSame = cluster.Internal.Revision === before.Internal.Revision;
+    // A rotation that went on meanwhile, by the leader's own hand: a new root would be signed by one that is gone.
+    if (!isSame && rooted !== before) throw new Unavailable('changed-meanwhile', { object: 'the swarm' });
+    const changed = { ...(isSame ? rooted : cluster), Spec };
+    const locked = ports.swarm.changeUnlockKey(changed, rotation.unlockKey);
+    return clusterUpdate(locked, version, freshTokens(ports.swarm, rotation));
+  });
+  return empty();
+}
+
+function clusterUpdate(
+  cluster: Cluster,
+  version: number,
+  tokens: Partial<Pick<Cluster['Internal'], 'WorkerJoinToken' | 'ManagerJoinToken'>>,
+): Transaction {
+  if (version !== cluster.Version.Index) throw new Refusal('update-out-of-sequence');
+  const object = { ...cluster, Internal: { ...cluster.Internal, ...tokens } };
+  return {
+    preconditions: [
+      { kind: 'version', table: 'cluster', id: cluster.ID, index: version },
+      { kind: 'revision', table: 'cluster', id: cluster.ID, revision: cluster.Internal.Revision },
+    ],
+    changes: [{ kind: 'put', table: 'cluster', object, newVersion: true }],
+  };
+}
+
+function freshTokens(control: SwarmControl, rotation: { readonly worker: boolean; readonly manager: boolean }) {
+  return {
+    ...(rotation.worker && { WorkerJoinToken: control.newJoinToken('worker') }),
+    ...(rotation.manager && { ManagerJoinToken: control.newJoinToken('manager') }),
+  };
+}
+
+/** Empty while managers are not to lock. */
+async function unlockKey(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+  const view = await freshView(ports.swarm, exchange.signal);
+  return json({ UnlockKey: clusterOf(view).Internal.UnlockKey ?? '' });
+}
+
+async function unlock(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+  const sent: SwarmUnlockRequest = await readDocument(exchange, swarmUnlockRequestSchema, MAX_SPEC_BYTES);
+  if (ports.swarm.membership().kind !== 'locked') {
+    managerOf(ports.swarm);
+    throw new Refusal('swarm-not-locked');
+  }
+  await ports.swarm.unlock(sent.UnlockKey ?? '', exchange.signal);
+  return empty();
+}
+
+function clusterOf(view: View): Cluster {
+  const cluster = view.cluster();
+  if (cluster === undefined) throw new Refusal('manager-not-ready');
+  return cluster;
+}

@@ -1,0 +1,56 @@
+import { expect, test } from 'vitest';
+import { ManualClock } from '../../../base/index.ts';
+import type { Task } from '../../../model/index.ts';
+import { cluster, put, write } from '../../../store/testing.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import type { ApiPorts } from '../../ports.ts';
+import { logRoutes } from './routes.ts';
+
+/** What a follower reads of a task that its node has not heard of when it begins; each task says its state when it is asked. */
+async function follow(path: string, id: string, isReadLate = false): Promise<string> {
+  const store = cluster({ services: [{}], nodes: [{}], tasks: [{ node: 'node1', state: 'assigned' }] });
+  const stateOf = () => store.get('task', 'task1')?.Status.State ?? 'gone';
+  const logs = {
+    taskLogs: async function* (_task: Task) {
+      yield { stream: 'stdout', at: '2026-01-01T00:00:00Z', bytes: Buffer.from(stateOf()) } as const;
+    },
+  };
+  const swarm = {
+    manager: () => ({ view: () => store }),
+    watchCommits: (listener: () => void) => store.onCommit(listener),
+  };
+  const ports = { clock: new ManualClock(), logs, swarm } as unknown as ApiPorts; // what logs are made of
+  const route = logRoutes(ports).find((one) => one.path === path);
+  const exchange = {
+    param: () => id,
+    query: new URLSearchParams('follow=1&stdout=1'),
+    apiMinor: 50,
+    signal: new AbortController().signal,
+  };
+  const answer = await route?.handle(exchange as unknown as Exchange); // what logs ask of a request
+  if (answer?.kind !== 'stream') throw new Error('no stream');
+  let text = '';
+  const chunks = answer.chunks;
+  const read = async () => {
+    for await (const chunk of chunks) text += Buffer.from(chunk).subarray(8).toString();
+  };
+  const early = isReadLate ? undefined : read();
+  const task = store.get('task', 'task1');
+  if (task === undefined) throw new Error('no task');
+  await new Promise((resolve) => setImmediate(resolve));
+  write(store, [put('task', { ...task, Status: { ...task.Status, State: 'preparing' } })]);
+  write(store, [{ kind: 'remove', table: 'service', id: 'service1' }]);
+  await (early ?? read());
+  return text;
+}
+
+test.each([
+  ['/services/{id}/logs', 'service1'],
+  ['/tasks/{id}/logs', 'task1'],
+])('output is asked for once the node has told of the task: %s', async (path, id) => {
+  expect(await follow(path, id)).toBe('preparing');
+});
+
+test('also where that was between the request and the first look at its answer', async () => {
+  expect(await follow('/tasks/{id}/logs', 'task1', true)).toBe('preparing');
+});

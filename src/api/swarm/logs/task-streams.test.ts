@@ -1,0 +1,104 @@
+import { expect, test } from 'vitest';
+import type { ContainerLogRecord } from '../../../engine/index.ts';
+import type { Task } from '../../../model/index.ts';
+import { fixedNanoseconds, logFrames } from './log-frames.ts';
+import { type TaskLogItem, TaskStreams } from './task-streams.ts';
+
+const task = (id: string) => ({ ID: id, ServiceID: 'svc', NodeID: 'node' }) as unknown as Task; // the fields that logs read
+const record = (at: string, text: string): ContainerLogRecord => ({ stream: 'stdout', at, bytes: Buffer.from(text) });
+
+async function* of(...records: readonly ContainerLogRecord[]) {
+  yield* records;
+}
+
+async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
+  const all: T[] = [];
+  for await (const item of items) all.push(item);
+  return all;
+}
+
+const texts = (items: readonly TaskLogItem[]) =>
+  items.map((item) =>
+    Buffer.from('record' in item ? item.record.bytes : `! ${'failure' in item && item.failure}`).toString(),
+  );
+
+async function* failing(reason: string): AsyncGenerator<ContainerLogRecord> {
+  yield* [];
+  throw new Error(reason);
+}
+
+test('a task that fails says so once, the others go on', async () => {
+  const open = (one: Task) => (one.ID === 'bad' ? failing('node down') : of(record('2026-01-01T00:00:01Z', 'good')));
+  const streams = new TaskStreams(open, new AbortController().signal);
+  for (const id of ['bad', 'ok']) streams.add(task(id));
+  streams.complete();
+  expect(texts(await collect(streams.items())).sort()).toEqual(['! node down', 'good']);
+});
+
+test('followed tasks are not read ahead of what is taken', async () => {
+  let pulled = 0;
+  async function* endless() {
+    for (;;) {
+      pulled += 1;
+      yield record('2026-01-01T00:00:01Z', String(pulled));
+    }
+  }
+  const abort = new AbortController();
+  const streams = new TaskStreams(endless, abort.signal);
+  streams.add(task('a'));
+  const items = streams.items();
+  await items.next();
+  await items.next();
+  expect(pulled).toBeLessThanOrEqual(3);
+  abort.abort();
+  expect((await items.next()).done).toBe(true);
+});
+
+test('a followed stream ends when it is complete and its tasks have ended', async () => {
+  const streams = new TaskStreams(() => of(record('2026-01-01T00:00:01Z', 'x')), new AbortController().signal);
+  streams.add(task('a'));
+  streams.add(task('b'));
+  streams.complete();
+  expect(texts(await collect(streams.items()))).toEqual(['x', 'x']);
+});
+
+/** The frames that the CLI asks for: their streams and texts. */
+async function framed(item: TaskLogItem, timestamps = true): Promise<[number | undefined, string][]> {
+  async function* items() {
+    yield item;
+  }
+  const request = { options: { stdout: true, stderr: false, follow: false }, timestamps, details: true };
+  const frames = await collect(logFrames(items(), { request, isRaw: false, now: () => 0 }));
+  return frames.map((bytes) => {
+    expect(Buffer.from(bytes).readUInt32BE(4)).toBe(bytes.length - 8);
+    return [bytes[0], Buffer.from(bytes).toString('utf8', 8)];
+  });
+}
+
+const details = 'com.docker.swarm.node.id=node,com.docker.swarm.service.id=svc,com.docker.swarm.task.id=t1';
+const incomplete =
+  'warning: incomplete log stream. some logs could not be retrieved for the following reasons: node node is not available';
+
+test('lines carry time and details in frames', async () => {
+  expect(await framed({ task: task('t1'), record: record('2026-01-01T00:00:01.5Z', 'hello\n') })).toEqual([
+    [1, `2026-01-01T00:00:01.500000000Z ${details} hello\n`],
+  ]);
+});
+
+test('while others go on a failure is a line of its task; at the end it is an error, with which the CLI ends', async () => {
+  const failure = 'node node is not available';
+  expect(await framed({ task: task('t1'), failure })).toEqual([
+    [2, `1970-01-01T00:00:00.000000000Z ${details} rpc error: code = Unknown desc = ${incomplete}\n`],
+  ]);
+  expect(await framed({ missing: [failure] })).toEqual([
+    [3, `Error grabbing logs: rpc error: code = Unknown desc = ${incomplete}\n`],
+  ]);
+});
+
+test.each([
+  ['2026-01-01T00:00:01Z', '2026-01-01T00:00:01.000000000Z'],
+  ['2026-01-01T00:00:01.123456789Z', '2026-01-01T00:00:01.123456789Z'],
+  ['2026-01-01T00:00:01.12+02:00', '2026-01-01T00:00:01.120000000+02:00'],
+])('%s has nine digits: %s', (at, fixed) => {
+  expect(fixedNanoseconds(at)).toBe(fixed);
+});

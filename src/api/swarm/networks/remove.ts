@@ -1,0 +1,111 @@
+import { type Instant, Refusal } from '../../../base/index.ts';
+import { networkRemoval, taskInTheWay } from '../../../control/index.ts';
+import { instantOf, type Network, parseDuration } from '../../../model/index.ts';
+import { INGRESS, type Transaction, type View } from '../../../store/index.ts';
+import { allowKeys, type Filters, labelsMatch, parseFilters } from '../../http/filters.ts';
+import { type Answer, empty, json } from '../../http/response.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { commit, managerOf } from '../manager-access.ts';
+import type { ApiPorts } from '../../ports.ts';
+import { findNetwork } from './find.ts';
+import { askLocal, findLocal, localPath } from './local.ts';
+
+/** Docker's own, which no one can remove. */
+const builtIn = new Set(['bridge', 'host', 'none']);
+
+/** `DELETE /networks/{id}` */
+export async function deleteNetwork(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+  const id = exchange.param('id');
+  if (builtIn.has(id)) throw new Refusal('network-predefined', { name: id });
+  const view = ports.swarm.manager()?.view();
+  if (view !== undefined && findNetwork(view, id) !== undefined) {
+    await commit(ports.swarm, exchange.signal, 'the network', (fresh, now) => {
+      const network = findNetwork(fresh, id);
+      if (network === undefined) throw new Refusal('object-not-found', { object: 'network', id });
+      return removal(fresh, network, now);
+    });
+    return empty(204);
+  }
+  if ((await findLocal(ports, exchange, id)) === undefined)
+    throw new Refusal('object-not-found', { object: 'network', id });
+  await askLocal(ports, exchange, { method: 'DELETE', path: localPath(id) });
+  return empty(204);
+}
+
+/** Removes a network; refuses one that a service or task still uses. */
+function removal(view: View, network: Network, now: Instant): Transaction {
+  const user = userOf(view, network);
+  if (user !== undefined) throw user;
+  return networkRemoval(view, network, now);
+}
+
+/** Who uses a network, as the refusal of its removal. */
+function userOf(view: View, network: Network): Refusal | undefined {
+  if (network.Spec.Ingress === true) {
+    for (const { ServiceID, SpecVersion } of view.templatesUsing(INGRESS))
+      if (view.get('service', ServiceID)?.Internal.SpecVersion === SpecVersion)
+        return new Refusal('ingress-in-use', { service: ServiceID });
+  }
+  for (const { ID } of view.servicesUsing('network', network.ID))
+    return new Refusal('network-in-use', { id: network.ID, user: 'service', by: ID });
+  const task = taskInTheWay(view, network);
+  return task && new Refusal('network-in-use', { id: network.ID, user: 'task', by: task.ID });
+}
+
+export function isUsed(view: View, network: Network): boolean {
+  return userOf(view, network) !== undefined;
+}
+
+/** `POST /networks/prune`: the swarm's networks that nothing uses, but for that of published ports, and the engine's. */
+export async function pruneNetworks(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+  const filters = parseFilters(exchange.query);
+  allowKeys(filters, 'label', 'label!', 'until');
+  const removed: string[] = [];
+  const view = ports.swarm.manager() === undefined ? undefined : managerOf(ports.swarm).view();
+  const before = pruneLimit(filters, ports.clock.now());
+  for (const network of view === undefined ? [] : [...view.list('network')]) {
+    if (network.Spec.Ingress === true || !isWanted(filters, network)) continue;
+    if ((instantOf(network.CreatedAt) ?? 0) >= before) continue;
+    if (await removeUnused(ports, exchange, network)) removed.push(network.Spec.Name ?? network.ID);
+  }
+  if (ports.passage?.askNetworks !== undefined) {
+    const query = exchange.query.toString();
+    const answer = await askLocal(ports, exchange, { method: 'POST', path: '/prune', query: query && `?${query}` });
+    // The Engine API's own shape.
+    removed.push(...((answer as { readonly NetworksDeleted?: readonly string[] | null }).NetworksDeleted ?? []));
+  }
+  return json({ NetworksDeleted: removed.length === 0 ? null : removed });
+}
+
+async function removeUnused(ports: ApiPorts, exchange: Exchange, { ID }: Network): Promise<boolean> {
+  try {
+    await commit(ports.swarm, exchange.signal, 'the network', (view, now) => {
+      const network = view.get('network', ID);
+      if (network === undefined) throw new Refusal('object-not-found', { object: 'network', id: ID });
+      return removal(view, network, now);
+    });
+    return true;
+  } catch (error) {
+    // What is used, or was removed by somebody else meanwhile, is left out.
+    if (error instanceof Refusal && (error.code === 'network-in-use' || error.code === 'object-not-found'))
+      return false;
+    throw error;
+  }
+}
+
+/** Only what was made before this goes, ms: a time, Unix seconds, or a duration before now. */
+function pruneLimit(filters: Filters, now: Instant): Instant {
+  const [text] = filters.get('until') ?? [];
+  if (text === undefined) return Number.POSITIVE_INFINITY;
+  const duration = parseDuration(text);
+  if (duration !== undefined) return now - duration / 1e6;
+  const limit = /^\d+(\.\d+)?$/.test(text) ? Number(text) * 1000 : Date.parse(text);
+  if (Number.isNaN(limit)) throw new Refusal('network-until-filter', { value: text });
+  return limit;
+}
+
+function isWanted(filters: Filters, { Spec }: Network): boolean {
+  const notLabels = filters.get('label!') ?? [];
+  const hasLabel = (value: string) => labelsMatch(new Map([['label', [value]]]), 'label', Spec.Labels);
+  return labelsMatch(filters, 'label', Spec.Labels) && !notLabels.some(hasLabel);
+}

@@ -1,0 +1,20 @@
+import { expect, test } from 'vitest';
+import { cluster, put, write } from '../../../store/testing.ts';
+import { creationWarning } from './warnings.ts';
+
+test('who makes a network is told what that network lacks', () => {
+  const view = cluster({ nodes: 1 });
+  expect(creationWarning(view, { Name: 'a', Driver: 'overlay' })).toBe('');
+  const encrypted = { Name: 'a', Driver: 'overlay', Options: { encrypted: '' } };
+  expect(creationWarning(view, encrypted)).toContain('until a node has WireGuard');
+  for (const node of view.list('node'))
+    write(view, [put('node', { ...node, Description: { Internal: { TunnelKeys: [] } } })]);
+  expect(creationWarning(view, encrypted)).toBe('');
+  const mac = { Name: 'a', Driver: 'macvlan' };
+  expect(creationWarning(view, mac)).toContain('until a node has the driver macvlan');
+  for (const node of view.list('node'))
+    write(view, [
+      put('node', { ...node, Description: { Engine: { Plugins: [{ Type: 'Network', Name: 'macvlan' }] } } }),
+    ]);
+  expect(creationWarning(view, mac)).toBe('');
+});

@@ -1,0 +1,131 @@
+import { Refusal } from '../../base/index.ts';
+import {
+  acceptConfigSpec,
+  acceptSecretSpec,
+  type Config,
+  type ConfigId,
+  canonicalSecretSpec,
+  checkOnlyLabels,
+  checkUnused,
+  configSpecSchema,
+  newId,
+  type PayloadKind,
+  payloadOf,
+  type Secret,
+  type SecretId,
+  type SecretSpec,
+  secretSpecSchema,
+  timestamp,
+} from '../../model/index.ts';
+import type { Change } from '../../store/index.ts';
+import { readDocument } from '../http/body.ts';
+import { allowKeys, anyValue, labelsMatch, parseFilters } from '../http/filters.ts';
+import { type Answer, empty, json, list } from '../http/response.ts';
+import { type Exchange, MAX_DATA_BODY_BYTES } from '../http/exchange.ts';
+import { versionOf } from '../http/query.ts';
+import type { Route } from '../http/router.ts';
+import { findObject } from './lookup.ts';
+import { commit, freshView, managerOf } from './manager-access.ts';
+import type { ApiPorts } from '../ports.ts';
+import { type Shown, showConfig, showSecret } from './representation.ts';
+
+/** Secrets and configs: made once, and changed in their labels alone. The data of a secret is never shown. */
+export function storedDataRoutes(ports: ApiPorts): readonly Route[] {
+  return (['secret', 'config'] as const).flatMap((table): Route[] => [
+    { method: 'GET', path: `/${table}s`, handle: (exchange) => listData(ports, exchange, table) },
+    { method: 'GET', path: `/${table}s/{id}`, handle: (exchange) => inspectData(ports, exchange, table) },
+    { method: 'POST', path: `/${table}s/create`, handle: (exchange) => createData(ports, exchange, table) },
+    { method: 'POST', path: `/${table}s/{id}/update`, handle: (exchange) => updateData(ports, exchange, table) },
+    { method: 'DELETE', path: `/${table}s/{id}`, handle: (exchange) => deleteData(ports, exchange, table) },
+  ]);
+}
+
+async function listData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<Answer> {
+  const filters = parseFilters(exchange.query);
+  const view = await freshView(ports.swarm, exchange.signal);
+  allowKeys(filters, 'id', 'name', 'label', ...(table === 'secret' ? ['names'] : []));
+  return list(view.list(table), (object) => {
+    const name = object.Spec.Name ?? '';
+    const isWanted =
+      anyValue(filters, 'id', (prefix) => object.ID.startsWith(prefix)) &&
+      anyValue(filters, 'name', (prefix) => name.toLowerCase().startsWith(prefix.toLowerCase())) &&
+      anyValue(filters, 'names', (wanted) => name === wanted) &&
+      labelsMatch(filters, 'label', object.Spec.Labels);
+    return isWanted ? showData(table, object, exchange.apiMinor) : undefined;
+  });
+}
+
+async function inspectData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<Answer> {
+  const view = await freshView(ports.swarm, exchange.signal);
+  return json(showData(table, findObject(view, table, exchange.param('id')), exchange.apiMinor));
+}
+
+async function createData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<Answer> {
+  const sent = await readSpec(exchange, table);
+  managerOf(ports.swarm);
+  const { Data = '', ...Spec } = (table === 'secret' ? acceptSecretSpec : acceptConfigSpec)(sent, exchange.apiMinor);
+  const { Name: name = '' } = Spec;
+  const id = newId(ports.random);
+  await commit(ports.swarm, exchange.signal, `the ${table}`, (view, now) => {
+    if (view.byName(table, name).length > 0) throw new Refusal('payload-name-taken', { object: table, name });
+    const meta = { Version: { Index: 0 }, CreatedAt: timestamp(now), UpdatedAt: timestamp(now) };
+    const object: Secret | Config =
+      table === 'secret'
+        ? { ID: id as SecretId, ...meta, Spec, Internal: { Revision: 0, Data } }
+        : { ID: id as ConfigId, ...meta, Spec: { ...Spec, Data }, Internal: { Revision: 0 } };
+    return {
+      preconditions: [
+        { kind: 'absent', table, id },
+        { kind: 'nameFree', table, name },
+      ],
+      changes: [written(table, object)],
+    };
+  });
+  return json({ ID: id }, 201);
+}
+
+async function updateData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<Answer> {
+  const sent = canonicalSecretSpec(await readSpec(exchange, table), exchange.apiMinor);
+  const index = versionOf(exchange.query, table);
+  await commit(ports.swarm, exchange.signal, `the ${table}`, (view) => {
+    const stored = findObject(view, table, exchange.param('id'));
+    checkOnlyLabels({ ...stored.Spec, Data: payloadOf(stored).Data }, sent);
+    if (index !== stored.Version.Index) throw new Refusal('update-out-of-sequence');
+    const { Labels: _before, ...kept } = stored.Spec;
+    const Spec = { ...kept, ...(sent.Labels && { Labels: sent.Labels }) };
+    return {
+      preconditions: [{ kind: 'version', table, id: stored.ID, index }],
+      changes: [written(table, { ...stored, Spec })],
+    };
+  });
+  return empty();
+}
+
+async function deleteData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<Answer> {
+  await commit(ports.swarm, exchange.signal, `the ${table}`, (view) => {
+    const { ID: id, Spec } = findObject(view, table, exchange.param('id'));
+    checkUnused(table, { id, name: Spec.Name ?? '' }, view.servicesUsing(table, id));
+    return {
+      preconditions: [
+        { kind: 'exists', table, id },
+        { kind: 'unused', table, id },
+      ],
+      changes: [{ kind: 'remove', table, id }],
+    };
+  });
+  return empty(204);
+}
+
+/** That of a config is that of a secret without a driver. */
+function readSpec(exchange: Exchange, table: PayloadKind): Promise<SecretSpec> {
+  return readDocument(exchange, table === 'secret' ? secretSpecSchema : configSpecSchema, MAX_DATA_BODY_BYTES);
+}
+
+function written(table: PayloadKind, object: Secret | Config): Change {
+  return { kind: 'put', table, object, newVersion: true } as Change; // the object is of the table
+}
+
+function showData(table: PayloadKind, object: Secret | Config, apiMinor: number): Shown {
+  // The object is of the table.
+  return table === 'secret' ? showSecret(object as Secret, apiMinor) : showConfig(object as Config, apiMinor);
+}
