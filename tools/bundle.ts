@@ -56,7 +56,7 @@ export async function logThreadProgram(plugins: Plugin[] = []): Promise<string> 
 
 /** The program of the process that keeps a node's names and ports, and a name for it. */
 export async function keeperProgram(plugins: Plugin[] = []): Promise<{ readonly text: string; readonly id: string }> {
-  const contents = "import { runKeeper } from './src/network/keeper/run.ts'; void runKeeper();";
+  const contents = "import { runKeeper } from './src/network/netd/run.ts'; void runKeeper();";
   const text = await programOf(contents, { plugins });
   return { text, id: idOf(text) };
 }

@@ -2,8 +2,8 @@
 import { createSocket } from 'node:dgram';
 import { systemClock } from '../../src/daemon/system.ts';
 import type { NetworkFact, NetworkId, NodeId, ServiceId, TaskId } from '../../src/model/index.ts';
-import { NameServer } from '../../src/network/names/name-server.ts';
-import { Resolver } from '../../src/network/names/resolver.ts';
+import { NameServer } from '../../src/network/dns/server.ts';
+import { Resolver } from '../../src/network/dns/resolver.ts';
 import { unusedPort } from '../../src/network/ports/testing.ts';
 
 const SERVICES = 1_000;

@@ -1,5 +1,5 @@
 import { runCommand } from './command.ts';
-import { isHere } from './machine.ts';
+import { isHere } from './prerequisites.ts';
 
 /** What the lab's hosts send, and what comes back. */
 const rulesOf = (link: string): readonly (readonly string[])[] => [

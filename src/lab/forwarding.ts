@@ -2,7 +2,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { runBatch, runCommand } from './command.ts';
 import type { Lab } from './plan/lab.ts';
 import { keyOf, tableOf } from './plan/names.ts';
-import { codeOf } from './records.ts';
+import { codeOf } from './state.ts';
 
 /** The machine's own switch: whoever sets it (Docker does) forwards everywhere, and needs that when the lab is gone. */
 const EVERYWHERE = '/proc/sys/net/ipv4/ip_forward';

@@ -18,7 +18,7 @@ export {
   restartHosts,
   statesOf,
 } from './lab.ts';
-export { requireMachine } from './machine.ts';
+export { requireMachine } from './prerequisites.ts';
 export { hostCommand } from './plan/daemon.ts';
 export { type Host, hostOf, hostsOf, type Lab, type LabWish, requireName } from './plan/lab.ts';
 export { addressOf, fileOf, KEPT_IMAGES, pathsOf } from './plan/names.ts';
@@ -27,5 +27,5 @@ export { parseSize } from './plan/size.ts';
 export { HOLDER } from './port-holder.ts';
 export { cutPower, processesWith } from './processes.ts';
 export { holdPublishedPorts } from './published-ports.ts';
-export { findLab, followLab, listLabs } from './records.ts';
+export { findLab, followLab, listLabs } from './state.ts';
 export { roleOf } from './swarm.ts';

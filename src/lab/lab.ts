@@ -9,7 +9,7 @@ import { partedPairs, partitionText } from './plan/partition.ts';
 import { endHolder, startHolder } from './port-holder.ts';
 import { boot, isOff, markOff } from './power.ts';
 import { cutPower, isLabCommand, ownersOf, removeGroups, stopDaemon } from './processes.ts';
-import { claimLab, forgetLab, listLabs, writeLab } from './records.ts';
+import { claimLab, forgetLab, listLabs, writeLab } from './state.ts';
 import { initSwarm, joinSwarm, untilBack } from './swarm.ts';
 
 export interface BuildOptions extends DaemonSource {

@@ -6,9 +6,9 @@ import { forward, stopForwarding } from './forwarding.ts';
 import type { Host, Lab } from './plan/lab.ts';
 import { isNamespaceOf, keyOf } from './plan/names.ts';
 import { namespaceRemoval, networkPlan, removalPlan, renewalPlan } from './plan/network.ts';
-import { type Resolver, resolverBatches, resolverOf } from './plan/resolver.ts';
+import { type Resolver, resolverBatches, resolverOf } from './plan/dns.ts';
 import { ownersOf } from './processes.ts';
-import { codeOf, noneIfAbsent } from './records.ts';
+import { codeOf, noneIfAbsent } from './state.ts';
 
 export async function makeNetwork(lab: Lab): Promise<void> {
   for (const stage of networkPlan(lab)) await Promise.all(stage.map(runBatch));

@@ -5,7 +5,7 @@ import { renewNetwork } from './network.ts';
 import type { Host, Lab } from './plan/lab.ts';
 import { pathsOf } from './plan/names.ts';
 import { cutPower } from './processes.ts';
-import { unmountBelow } from './records.ts';
+import { unmountBelow } from './state.ts';
 
 /** Notes that the power of a host was cut: its next daemon finds a machine that was restarted. */
 export async function markOff(lab: Lab, host: Host): Promise<void> {

@@ -6,7 +6,7 @@ import { Refusal } from '../base/index.ts';
 import { ownerOf } from '../daemon/index.ts';
 import type { Host, Lab } from './plan/lab.ts';
 import { namespaceOf, pathsOf } from './plan/names.ts';
-import { codeOf } from './records.ts';
+import { codeOf } from './state.ts';
 
 const CGROUPS = '/sys/fs/cgroup';
 /** The kernel tells nobody when a killed process has gone: it is asked. */

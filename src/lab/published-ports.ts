@@ -7,8 +7,8 @@ import { askApi } from '../client/index.ts';
 import { runBatch } from './command.ts';
 import type { Host, Lab } from './plan/lab.ts';
 import { addressOf, fileOf, pathsOf } from './plan/names.ts';
-import { type PublishedPort, publishedBatch, publishedPorts, type ShownService } from './plan/published.ts';
-import { codeOf } from './records.ts';
+import { type PublishedPort, publishedBatch, publishedPorts, type ShownService } from './plan/published-ports.ts';
+import { codeOf } from './state.ts';
 
 /** A service's port is there this much later than on its nodes, ms. */
 const LOOK_MS = 1_000;

@@ -11,21 +11,21 @@ export { examineNetworks, type NetworkFinding } from './doctor/examine.ts';
 export { examineRuleKinds } from './doctor/rule-kinds.ts';
 export { tproxyProbe } from './doctor/tproxy-probe.ts';
 export { Firewall } from './firewall/firewall.ts';
-export { NodeKeeper } from './keeper/node-keeper.ts';
+export { NodeKeeper } from './netd/supervisor.ts';
 export { followProgram } from './kernel/follow.ts';
 export { type KernelOptions, NetworkKernel, type RunOnText } from './kernel/kernel.ts';
-export { listed } from './kernel/listing.ts';
-export { MachineHold } from './kernel/machine-hold.ts';
-export { kernelSwitches } from './kernel/switches.ts';
+export { listed } from './kernel/ip-json.ts';
+export { MachineHold } from './kernel/host-lock.ts';
+export { kernelSwitches } from './kernel/sysctls.ts';
 export { type Follow, KernelWatch } from './kernel/watch.ts';
-export { machineNameServers } from './names/machine-servers.ts';
-export { NetworkNamespaces, type RunProgram } from './namespace/namespace.ts';
+export { machineNameServers } from './dns/resolv-conf.ts';
+export { NetworkNamespaces, type RunProgram } from './kernel/namespaces.ts';
 export { NodeBridges } from './node-bridges.ts';
 export { NodeNetworks } from './node-networks.ts';
 export type { NodeNetworksOptions } from './node-networks-options.ts';
-export { aloneTasks } from './plan/alone.ts';
-export { endedConnections } from './plan/ended-connections.ts';
-export type { ContainerPlace } from './plan/knowledge.ts';
+export { aloneTasks } from './plan/default-bridge.ts';
+export { endedConnections } from './plan/conntrack.ts';
+export type { ContainerPlace } from './plan/build-desired-state.ts';
 export type {
   KnownNetwork,
   KnownNetworks,
@@ -34,14 +34,14 @@ export type {
   OwnTasks,
   PublishedPort,
   RemoteEndpoint,
-} from './plan/known.ts';
+} from './plan/desired-state.ts';
 export { sandboxOf } from './plan/names.ts';
 export { type NodePlan, planNode } from './plan/plan.ts';
-export { tunnelAddress } from './plan/tunnels.ts';
+export { tunnelAddress } from './plan/wireguard.ts';
 export { NAME_SERVER } from './plan/uplink.ts';
 export { RelayedPorts } from './ports/relayed-ports.ts';
-export { machineRanges } from './ranges/machine.ts';
-export { mtuAt } from './ranges/path-mtu.ts';
-export type { LeftTasks } from './tasks-of-node.ts';
-export { canEncrypt } from './tunnels/can-encrypt.ts';
-export { TunnelKeys } from './tunnels/tunnel-keys.ts';
+export { machineRanges } from './kernel/host-network.ts';
+export { mtuAt } from './kernel/path-mtu.ts';
+export type { LeftTasks } from './task-allocations.ts';
+export { canEncrypt } from './wireguard/probe.ts';
+export { TunnelKeys } from './wireguard/keys.ts';

@@ -1,12 +1,12 @@
 import type { Clock } from '../base/index.ts';
 import type { Firewall } from './firewall/firewall.ts';
-import type { NodeKeeper } from './keeper/node-keeper.ts';
+import type { NodeKeeper } from './netd/supervisor.ts';
 import type { NetworkKernel } from './kernel/kernel.ts';
-import type { MachineHold } from './kernel/machine-hold.ts';
+import type { MachineHold } from './kernel/host-lock.ts';
 import type { KernelWatch } from './kernel/watch.ts';
-import type { NetworkNamespaces } from './namespace/namespace.ts';
-import type { LeftTasks } from './tasks-of-node.ts';
-import type { TunnelKeys } from './tunnels/tunnel-keys.ts';
+import type { NetworkNamespaces } from './kernel/namespaces.ts';
+import type { LeftTasks } from './task-allocations.ts';
+import type { TunnelKeys } from './wireguard/keys.ts';
 
 /** The parts of a machine by which its networks are kept. */
 export interface NodeNetworksOptions {

@@ -11,7 +11,7 @@ import {
   type TaskId,
 } from '../model/index.ts';
 import { NodeNetworks } from './node-networks.ts';
-import type { OwnTunnel } from './plan/known.ts';
+import type { OwnTunnel } from './plan/desired-state.ts';
 import type { NodePlan } from './plan/plan.ts';
 
 const Network = 'demo' as NetworkId;

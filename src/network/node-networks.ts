@@ -10,22 +10,22 @@ import {
   type TaskInNetwork,
 } from '../model/index.ts';
 import { HeldNews } from './held-news.ts';
-import { JoiningTasks } from './joining-tasks.ts';
-import type { Wanted } from './keeper/node-keeper.ts';
+import { JoiningTasks } from './pending-joins.ts';
+import type { Wanted } from './netd/supervisor.ts';
 import { NextLook } from './next-look.ts';
 import type { NodeNetworksOptions } from './node-networks-options.ts';
-import { endedConnections } from './plan/ended-connections.ts';
-import { type HandedLink, handedLink, rulesFor } from './plan/handed-link.ts';
-import { type ContainerPlace, knownNetworks, namespaceOf, ownEnds, ownKeysIn, ownTasks } from './plan/knowledge.ts';
-import { hasLinks, hasNetworks, type KnownNetworks, type OwnTunnel } from './plan/known.ts';
+import { endedConnections } from './plan/conntrack.ts';
+import { type HandedLink, handedLink, rulesFor } from './plan/engine-link.ts';
+import { type ContainerPlace, knownNetworks, namespaceOf, ownEnds, ownKeysIn, ownTasks } from './plan/build-desired-state.ts';
+import { hasLinks, hasNetworks, type KnownNetworks, type OwnTunnel } from './plan/desired-state.ts';
 import { bare, sandboxOf } from './plan/names.ts';
 import { planNode, sharedPart } from './plan/plan.ts';
-import { isEncrypted } from './plan/tunnels.ts';
+import { isEncrypted } from './plan/wireguard.ts';
 import { knownWithoutNft, planWithoutNft, wholeRelay } from './plan/without-nft.ts';
-import { ClusterPorts } from './ports/cluster-ports.ts';
-import { PortClaims } from './ports/port-claims.ts';
-import { onBridge, ownNetworks, type TaskPlace } from './task-place.ts';
-import { TasksOfNode } from './tasks-of-node.ts';
+import { ClusterPorts } from './ports/ingress-ports.ts';
+import { PortClaims } from './ports/reservations.ts';
+import { onBridge, ownNetworks, type TaskPlace } from './task-sandbox.ts';
+import { TasksOfNode } from './task-allocations.ts';
 import { Troubles } from './troubles.ts';
 
 /** Between two looks at the kernel, ms: what changes in between is made together. */

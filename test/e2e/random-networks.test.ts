@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { SeededRandom } from '../../src/base/index.ts';
 import { NetworkKernel, type NodePlan, planNode } from '../../src/network/index.ts';
 import { type Item, keyOf, textOf } from '../../src/network/plan/items.ts';
-import { knownNetworks, namespaceOf } from '../../src/network/plan/knowledge.ts';
+import { knownNetworks, namespaceOf } from '../../src/network/plan/build-desired-state.ts';
 import { ruleLines, tableOf } from '../../src/network/plan/rules.ts';
 import { succeed } from './harness/command.ts';
 import { isFullSize } from './harness/long.ts';

@@ -1,7 +1,7 @@
 // @module-tag long
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ownerOf } from '../../src/daemon/engines/embedded.ts';
-import { ALONE_SUBNET } from '../../src/network/plan/alone.ts';
+import { ALONE_SUBNET } from '../../src/network/plan/default-bridge.ts';
 import { importBusybox } from './harness/busybox.ts';
 import { run, succeed, until } from './harness/command.ts';
 import { Daemon } from './harness/daemon.ts';

@@ -1,6 +1,6 @@
 import type { Host, Lab } from './lab.ts';
 import { addressOf, gatewayOf, keyOf, namespaceOf, portOf, rangeOf, tableOf } from './names.ts';
-import { publishedChains } from './published.ts';
+import { publishedChains } from './published-ports.ts';
 
 /** What one program reads, in one network namespace; none: the machine's. */
 export interface Batch {

@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 import { LINK_PREFIX } from '../plan/names.ts';
-import { TUNNEL_OVERHEAD, tunnelsOf } from '../plan/tunnels.ts';
+import { TUNNEL_OVERHEAD, tunnelsOf } from '../plan/wireguard.ts';
 
 /** Runs a program in this process's network namespace and gives what it wrote; rejects when it fails. */
 export type Run = (command: readonly string[], input?: string) => Promise<string>;

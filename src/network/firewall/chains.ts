@@ -1,8 +1,8 @@
-import { TO_PUBLISHED_PORT } from '../plan/machine-rules.ts';
+import { TO_PUBLISHED_PORT } from '../plan/host-rules.ts';
 import { LINK_PREFIX } from '../plan/names.ts';
 import { DOCTOR_TABLE, tableOf } from '../plan/rules.ts';
 import { NAME_SERVER } from '../plan/uplink.ts';
-import { countOnPurpose, type Wording } from './refusal.ts';
+import { countOnPurpose, type Wording } from './drop-rules.ts';
 
 /** The chain of people who run the machine, and its table: made once, and never changed by us. */
 export const USER_CHAIN = 'ruche-user';

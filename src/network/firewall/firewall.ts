@@ -12,7 +12,7 @@ import {
   userChain,
   withoutUserChain,
 } from './chains.ts';
-import { legacyGuardsMachine, legacyNotPassing, legacyPassing } from './legacy.ts';
+import { legacyGuardsMachine, legacyNotPassing, legacyPassing } from './iptables-legacy.ts';
 
 /** Who reloads a firewall takes our rules out of it: so long after, ms, they are back. A look takes 5 ms of a processor for each chain. */
 const LOOK_MS = 5_000;

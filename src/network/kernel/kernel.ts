@@ -1,11 +1,11 @@
 import { Unavailable } from '../../base/index.ts';
 import type { Batch } from '../plan/batch.ts';
-import { differences, leadsTo, type NodeState, unsettledTasks, withoutLinks } from '../plan/difference.ts';
+import { differences, leadsTo, type NodeState, unsettledTasks, withoutLinks } from '../plan/diff.ts';
 import type { Item, Link } from '../plan/items.ts';
 import { LINK_PREFIX, MACHINE } from '../plan/names.ts';
 import type { NodePlan } from '../plan/plan.ts';
 import { FAMILIES, type RuleSet } from '../plan/rules.ts';
-import { itemsOf, readingScript } from './reading.ts';
+import { itemsOf, readingScript } from './read-state.ts';
 
 /** Runs a program of the operating system on a text; gives what it wrote. Rejects with what it said when it fails. */
 export type RunOnText = (command: readonly string[], input: string) => Promise<string>;

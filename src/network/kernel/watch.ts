@@ -4,9 +4,9 @@ import { MACHINE } from '../plan/names.ts';
 import type { NodePlan } from '../plan/plan.ts';
 import { eventOf, toldOf } from './events.ts';
 import type { RunOnText } from './kernel.ts';
-import { Patrol } from './patrol.ts';
-import { changesByOthers, RULES_MONITOR } from './rule-events.ts';
-import type { Switches } from './switches.ts';
+import { Patrol } from './drift-poller.ts';
+import { changesByOthers, RULES_MONITOR } from './nft-events.ts';
+import type { Switches } from './sysctls.ts';
 
 /** Runs a program that goes on; calls back for what it writes, and once when it has ended by itself. Gives what ends it. */
 export type Follow = (

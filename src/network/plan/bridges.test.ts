@@ -12,7 +12,7 @@ import {
   type TaskId,
 } from '../../model/index.ts';
 import { type BridgeLeases, displacedTasks, withBridges } from './bridges.ts';
-import { knownNetworks } from './knowledge.ts';
+import { knownNetworks } from './build-desired-state.ts';
 import { planNode } from './plan.ts';
 
 const nodeId = 'here' as NodeId;

@@ -16,8 +16,8 @@ import {
   type TaskInNetwork,
 } from '../../model/index.ts';
 import { freeAddress, gatewayOf, type Pool } from './device-link.ts';
-import { ownTasks } from './knowledge.ts';
-import { NO_VXLAN } from './known.ts';
+import { ownTasks } from './build-desired-state.ts';
+import { NO_VXLAN } from './desired-state.ts';
 import { bare, doOverlap, isIpv4 } from './names.ts';
 import { UPLINK_MTU } from './uplink.ts';
 

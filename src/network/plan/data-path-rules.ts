@@ -1,4 +1,4 @@
-import type { KnownNetworks } from './known.ts';
+import type { KnownNetworks } from './desired-state.ts';
 import { isIpv4, LINK_PREFIX } from './names.ts';
 
 /** The chain for what the machine is to pass on to the port of networks, wherever. */

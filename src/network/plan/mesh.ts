@@ -1,7 +1,7 @@
 import { macOf, parseAddress } from '../../model/index.ts';
-import { targetText } from './balance.ts';
+import { targetText } from './load-balancer.ts';
 import type { Item } from './items.ts';
-import type { KnownNetwork, PublishedPort } from './known.ts';
+import type { KnownNetwork, PublishedPort } from './desired-state.ts';
 import { bare, isIpv4 } from './names.ts';
 import { busy, type NftSet, type RuleSet } from './rules.ts';
 import { endsOf } from './uplink.ts';

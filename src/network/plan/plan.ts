@@ -1,14 +1,14 @@
-import { aloneItems } from './alone.ts';
-import { clientRules, fallbackRules, hasFallback, questionRules } from './balance.ts';
-import { frameRules } from './frames.ts';
+import { aloneItems } from './default-bridge.ts';
+import { clientRules, fallbackRules, hasFallback, questionRules } from './load-balancer.ts';
+import { frameRules } from './bridge-filter.ts';
 import type { Item } from './items.ts';
-import { hasNetworks, type KnownNetwork, type KnownNetworks } from './known.ts';
-import { machineRules, restingRules } from './machine-rules.ts';
+import { hasNetworks, type KnownNetwork, type KnownNetworks } from './desired-state.ts';
+import { machineRules, restingRules } from './host-rules.ts';
 import { meshRules, withFreshStarts } from './mesh.ts';
 import { MACHINE, sandboxOf } from './names.ts';
 import type { RuleSet } from './rules.ts';
 import { sandboxItems, taskItems } from './sandbox.ts';
-import { isEncrypted, tunnelItems, tunnelsOf } from './tunnels.ts';
+import { isEncrypted, tunnelItems, tunnelsOf } from './wireguard.ts';
 import { machineItems } from './uplink.ts';
 
 /** What the kernel of a node is to hold, by the name of the namespace; under `MACHINE` what is ours in its own. */

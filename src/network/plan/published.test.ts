@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { MeshMode, NetworkFact, NetworkId, NodeId, ServiceId, TaskId } from '../../model/index.ts';
-import { knownNetworks } from './knowledge.ts';
+import { knownNetworks } from './build-desired-state.ts';
 
 const Network = 'ingress' as NetworkId;
 const [here, there] = ['here' as NodeId, 'there' as NodeId];

@@ -1,9 +1,9 @@
 import { macOf } from '../../model/index.ts';
 import type { Item, Veth } from './items.ts';
-import { type KnownNetwork, type KnownNetworks, type LocalTask, NO_VXLAN, type RemoteEndpoint } from './known.ts';
+import { type KnownNetwork, type KnownNetworks, type LocalTask, NO_VXLAN, type RemoteEndpoint } from './desired-state.ts';
 import { meshItems } from './mesh.ts';
 import { aloneOn, bare, familyOf, isIn, isIpv4, portOf } from './names.ts';
-import { tunnelsOf } from './tunnels.ts';
+import { tunnelsOf } from './wireguard.ts';
 import { NAME_SERVER, wayOut } from './uplink.ts';
 
 /** It routes between its tasks and what is outside; a bridge whose packets pass the rules of IP as well has two fifths less throughput. */

@@ -1,5 +1,5 @@
 import type { NetworkId, ServiceId, TaskId } from '../../model/index.ts';
-import type { KnownNetwork, KnownNetworks } from './known.ts';
+import type { KnownNetwork, KnownNetworks } from './desired-state.ts';
 
 export const demoId = 'demo' as NetworkId;
 export const taskId = 'web1' as TaskId;

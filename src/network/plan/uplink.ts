@@ -1,6 +1,6 @@
 import { macOf } from '../../model/index.ts';
 import type { Item } from './items.ts';
-import type { KnownNetwork } from './known.ts';
+import type { KnownNetwork } from './desired-state.ts';
 import { aloneOn, doOverlap, isIpv4, MACHINE, uplinkOf } from './names.ts';
 
 /** Bytes of a link that stays within the machine. */

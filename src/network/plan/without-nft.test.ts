@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import type { NetworkFact, NetworkId, NodeId, PortConfig, ServiceId, TaskId } from '../../model/index.ts';
 import { textOf } from './items.ts';
-import { knownNetworks } from './knowledge.ts';
-import { hasNetworks } from './known.ts';
+import { knownNetworks } from './build-desired-state.ts';
+import { hasNetworks } from './desired-state.ts';
 import { knownWithoutNft, planWithoutNft, wholeRelay } from './without-nft.ts';
 
 const Network = 'ingress' as NetworkId;

@@ -1,9 +1,9 @@
 import type { NetworkFact } from '../../model/index.ts';
-import { type Relay, relayOf } from '../ports/ways.ts';
-import { aloneItems } from './alone.ts';
+import { type Relay, relayOf } from '../ports/backends.ts';
+import { aloneItems } from './default-bridge.ts';
 import type { Item } from './items.ts';
-import { knownNetworks, type Self } from './knowledge.ts';
-import type { AloneTask, KnownNetworks, OwnTasks } from './known.ts';
+import { knownNetworks, type Self } from './build-desired-state.ts';
+import type { AloneTask, KnownNetworks, OwnTasks } from './desired-state.ts';
 import { linkOf, MACHINE } from './names.ts';
 import type { NodePlan } from './plan.ts';
 

@@ -1,7 +1,7 @@
 import { type Cancel, type Clock, messageOf } from '../../base/index.ts';
 import type { NetworkFact, NodeId } from '../../model/index.ts';
-import type { NodeKeeper } from '../keeper/node-keeper.ts';
-import { relayOf } from './ways.ts';
+import type { NodeKeeper } from '../netd/supervisor.ts';
+import { relayOf } from './backends.ts';
 
 /** A port that a program of the machine keeps is asked for again so long after, ms: the program may have ended. */
 const KEPT_PORT_MS = 5_000;

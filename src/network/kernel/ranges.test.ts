@@ -1,0 +1,51 @@
+import { expect, test } from 'vitest';
+import { machineRanges } from './host-network.ts';
+import { MAX_RANGES, rangesOf } from './ranges.ts';
+
+const header = 'Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n';
+const route4 = (name: string, destination: string, mask: string) =>
+  `${name}\t${destination}\t010200C0\t0003\t0\t0\t0\t${mask}\t0\t0\t0   \n`;
+const route6 = (destination: string, length: string, name: string) =>
+  `${destination} ${length} ${'0'.repeat(32)} 00 ${'0'.repeat(32)} 00000100 00000001 00000000 00000001     ${name}\n`;
+
+test('routes and addresses, widest first, without what every machine has', () => {
+  const ranges = rangesOf({
+    addresses: [
+      { name: 'lo', address: '127.0.0.1' },
+      { name: 'eth0', address: '192.0.2.2' },
+      { name: 'eth0', address: 'fd00::2' },
+      { name: 'eth0', address: 'fe80::1' },
+    ],
+    routes4:
+      header +
+      route4('eth0', '00000000', '00000000') +
+      route4('tun0', '00000000', '00000080') +
+      route4('tun0', '0000000A', '000000FF') +
+      route4('eth0', '000200C0', '00FFFFFF') +
+      route4('eth0', '0000FEA9', '0000FFFF'),
+    routes6:
+      route6(`fd${'0'.repeat(30)}`, '40', 'eth0') +
+      route6(`fe80${'0'.repeat(28)}`, '40', 'eth0') +
+      route6('0'.repeat(32), '00', 'eth0') +
+      route6(`${'0'.repeat(31)}1`, '80', 'lo') +
+      route6(`ff${'0'.repeat(30)}`, '08', 'eth0'),
+  });
+  expect(ranges).toEqual([
+    { Prefix: '10.0.0.0/8', Kind: 'route', Interface: 'tun0' },
+    { Prefix: '192.0.2.0/24', Kind: 'route', Interface: 'eth0' },
+    { Prefix: '192.0.2.2/32', Kind: 'address', Interface: 'eth0' },
+    { Prefix: 'fd00::/64', Kind: 'route', Interface: 'eth0' },
+    { Prefix: 'fd00::2/128', Kind: 'address', Interface: 'eth0' },
+  ]);
+});
+
+test('are few, whatever a machine has, and damaged lines are passed over', () => {
+  const hex = (value: number) => value.toString(16).padStart(2, '0').toUpperCase();
+  const many = Array.from({ length: 300 }, (_, at) => route4('eth0', `0001${hex(at % 256)}0A`, '00FFFFFF'));
+  const routes4 = `${header + many.join('')}eth0\tzz\n`;
+  expect(rangesOf({ addresses: [], routes4, routes6: 'x y\n' })).toHaveLength(MAX_RANGES);
+});
+
+test('this machine tells its own', () => {
+  for (const { Prefix, Interface } of machineRanges()) expect([Prefix, Interface]).not.toContain('');
+});

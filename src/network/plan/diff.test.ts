@@ -1,0 +1,360 @@
+import { expect, test } from 'vitest';
+import type { TaskId } from '../../model/index.ts';
+import { differences, type NodeState } from './diff.ts';
+import type { Item } from './items.ts';
+import { MACHINE, portOf } from './names.ts';
+import { type NodePlan, planNode } from './plan.ts';
+import { demoNetwork, knownNetworks, taskId } from './testing.ts';
+
+const SANDBOX = 'r-net-demo';
+const isSandbox = (name: string) => name.startsWith('r-net-');
+
+const plan = planNode(knownNetworks(demoNetwork()));
+const textOf = (state: NodeState, wanted: NodePlan = plan) =>
+  differences(wanted, state, isSandbox).map((stage) =>
+    stage.flatMap(({ program, namespace = 'machine', text }) =>
+      text
+        .trimEnd()
+        .split('\n')
+        .map((line) => `${namespace} ${program}: ${line}`),
+    ),
+  );
+/** What there is once the plan is carried out, but for what `lacks` says. */
+const without = (namespace: string, lacks: (item: Item) => boolean): NodeState =>
+  new Map([...plan].map(([name, items]) => [name, name === namespace ? items.filter((item) => !lacks(item)) : items]));
+const complete = without(MACHINE, () => false);
+
+test('everything is made in six stages, balancers last', () => {
+  expect(textOf(new Map([MACHINE, 'r-web1'].map((name) => [name, []])))).toMatchInlineSnapshot(`
+    [
+      [
+        "machine ip: netns add r-net-demo",
+      ],
+      [
+        "machine ip: link add vx0 netns r-net-demo mtu 1450 type vxlan id 4097 dstport 4789 srcport 49152 49407 local 192.0.2.1 nolearning proxy",
+        "machine ip: link add tweb1 netns r-net-demo mtu 1450 type veth peer name eth0 netns r-web1",
+        "machine ip: link add br0 netns r-net-demo mtu 1450 address 02:42:0a:00:01:02 type bridge",
+        "machine ip: link add gw netns r-net-demo mtu 1500 address 02:42:a9:fe:ff:02 type veth peer name ruche.demo",
+      ],
+      [
+        "machine sh: [ ! -e /proc/sys/net/ipv4/ip_forward ] || echo 1 > /proc/sys/net/ipv4/ip_forward",
+        "machine sh: [ ! -e /proc/sys/net/ipv4/conf/ruche.demo/route_localnet ] || echo 1 > /proc/sys/net/ipv4/conf/ruche.demo/route_localnet",
+        "machine ip: link set dev ruche.demo mtu 1500 address 02:42:a9:fe:ff:01 up",
+        "machine ip: address replace 169.254.255.1/32 dev ruche.demo",
+        "machine ip: neigh replace 169.254.255.2 lladdr 02:42:a9:fe:ff:02 dev ruche.demo nud permanent",
+        "machine ip: address replace 169.254.255.53/32 dev ruche.demo",
+        "machine ip: route replace 10.0.1.0/24 via 169.254.255.2 onlink dev ruche.demo",
+        "machine nft: add table inet ruche_networks",
+        "machine nft: delete table inet ruche_networks",
+        "machine nft: table inet ruche_networks {",
+        "machine nft:   set askers { type ipv4_addr; flags dynamic, timeout; timeout 10s; size 32766; }",
+        "machine nft:   set closed_links { type ifname; }",
+        "machine nft:   set encrypted { type ipv4_addr; flags interval; }",
+        "machine nft:   map host_ports { type inet_proto . inet_service : verdict; }",
+        "machine nft:   set members4 { type ipv4_addr; size 256; elements = { 192.0.2.1, 192.0.2.2 }; }",
+        "machine nft:   set members6 { type ipv6_addr; size 256; }",
+        "machine nft:   set published { type inet_proto . inet_service; }",
+        "machine nft:   set relayed { type inet_proto . inet_service; }",
+        "machine nft:   set subnets { type ipv4_addr; flags interval; elements = { 10.0.1.0/24, 169.254.0.0/17 }; }",
+        "machine nft:   chain answers {",
+        "machine nft:     udp sport 10053 udp sport set 53 notrack",
+        "machine nft:     tcp sport 10053 tcp sport set 53 notrack",
+        "machine nft:   }",
+        "machine nft:   chain arriving {",
+        "machine nft:     type filter hook prerouting priority raw;",
+        "machine nft:     iifname "ruche.*" jump from_networks",
+        "machine nft:     meta l4proto udp goto datagrams",
+        "machine nft:   }",
+        "machine nft:   chain containers_leaving {",
+        "machine nft:     type nat hook postrouting priority srcnat - 1;",
+        "machine nft:     meta l4proto udp iifname "ruche.*" oifname != "ruche.*" ip saddr != @members4 jump from_other_ports",
+        "machine nft:     meta l4proto udp iifname "docker0" oifname != "ruche.*" ip saddr != @members4 jump from_other_ports",
+        "machine nft:     meta l4proto udp iifname "br-*" oifname != "ruche.*" ip saddr != @members4 jump from_other_ports",
+        "machine nft:   }",
+        "machine nft:   chain datagrams {",
+        "machine nft:     udp dport 4789 goto from_nodes",
+        "machine nft:     udp sport 4789 jump not_forged",
+        "machine nft:   }",
+        "machine nft:   chain from_alone {",
+        "machine nft:     meta nfproto ipv6 drop",
+        "machine nft:     fib saddr . iif oif missing drop",
+        "machine nft:     ip daddr 169.254.255.53 update @askers { ip saddr limit rate over 5000/second burst 250 packets } drop",
+        "machine nft:   }",
+        "machine nft:   chain from_networks {",
+        "machine nft:     iifname "ruche._*" jump from_alone",
+        "machine nft:     ip daddr 169.254.255.53 goto questions",
+        "machine nft:     ip daddr 127.0.0.0/8 drop",
+        "machine nft:   }",
+        "machine nft:   chain from_nodes {",
+        "machine nft:     iifname "docker0" ip daddr 192.0.2.1 fib saddr . iif oif missing drop",
+        "machine nft:     iifname "br-*" ip daddr 192.0.2.1 fib saddr . iif oif missing drop",
+        "machine nft:     ip daddr 192.0.2.1 ip saddr @members4 notrack accept",
+        "machine nft:     fib daddr type { local, broadcast, multicast, anycast } drop",
+        "machine nft:   }",
+        "machine nft:   chain from_other_ports {",
+        "machine nft:     meta l4proto udp ip daddr @members4 masquerade to :49408-65535",
+        "machine nft:     meta l4proto udp udp sport 4789-4791 masquerade to :49408-65535",
+        "machine nft:   }",
+        "machine nft:   chain leaving {",
+        "machine nft:     type filter hook output priority raw;",
+        "machine nft:     udp dport 4789 ip saddr 192.0.2.1 notrack accept",
+        "machine nft:     ip saddr 169.254.255.53 goto answers",
+        "machine nft:   }",
+        "machine nft:   chain led_to_data_path {",
+        "machine nft:     type nat hook input priority 100;",
+        "machine nft:     udp dport 4789 jump from_nodes",
+        "machine nft:     udp dport 4789 drop",
+        "machine nft:   }",
+        "machine nft:   chain never_in_the_clear {",
+        "machine nft:   }",
+        "machine nft:   chain not_forged {",
+        "machine nft:     iifname "docker0" fib saddr . iif oif missing drop",
+        "machine nft:     iifname "br-*" fib saddr . iif oif missing drop",
+        "machine nft:   }",
+        "machine nft:   chain passed_to_data_path {",
+        "machine nft:     ip daddr @members4 jump passed_to_nodes",
+        "machine nft:     iifname "ruche.*" ct state new drop",
+        "machine nft:   }",
+        "machine nft:   chain passed_to_nodes {",
+        "machine nft:     iifname "ruche.*" drop",
+        "machine nft:     jump not_forged",
+        "machine nft:     iifname "docker0" ip saddr != @members4 fib daddr . iif oif missing drop",
+        "machine nft:     iifname "br-*" ip saddr != @members4 fib daddr . iif oif missing drop",
+        "machine nft:   }",
+        "machine nft:   chain published_over_ipv6 {",
+        "machine nft:     type nat hook input priority 100;",
+        "machine nft:     meta nfproto ipv6 iifname != "lo" meta l4proto . th dport @relayed meta mark set meta mark | 0x4000000",
+        "machine nft:   }",
+        "machine nft:   chain published_to_others {",
+        "machine nft:     type nat hook prerouting priority dstnat;",
+        "machine nft:     ip daddr 169.254.255.53 drop",
+        "machine nft:     ip daddr 127.0.0.0/8 accept",
+        "machine nft:     meta nfproto ipv4 fib daddr type local meta l4proto . th dport vmap @host_ports",
+        "machine nft:   }",
+        "machine nft:   chain published_to_this {",
+        "machine nft:     type nat hook output priority -100;",
+        "machine nft:     meta nfproto ipv4 fib daddr type local meta l4proto . th dport vmap @host_ports",
+        "machine nft:   }",
+        "machine nft:   chain questions {",
+        "machine nft:     udp dport 53 udp dport set 10053 notrack",
+        "machine nft:     tcp dport 53 tcp dport set 10053 notrack",
+        "machine nft:   }",
+        "machine nft:   chain way_in {",
+        "machine nft:     type filter hook forward priority filter - 1;",
+        "machine nft:     jump never_in_the_clear",
+        "machine nft:     udp dport 4789 jump passed_to_data_path",
+        "machine nft:     ct state established accept",
+        "machine nft:     iifname @closed_links oifname @closed_links drop",
+        "machine nft:     ct status dnat accept",
+        "machine nft:     oifname "ruche.*" ct state new,invalid,untracked drop",
+        "machine nft:     iifname "ruche.*" ct state invalid drop",
+        "machine nft:   }",
+        "machine nft:   chain way_out {",
+        "machine nft:     type nat hook postrouting priority srcnat;",
+        "machine nft:     ip saddr 127.0.0.0/8 oifname "ruche.*" masquerade",
+        "machine nft:     ip saddr @subnets masquerade",
+        "machine nft:   }",
+        "machine nft: }",
+        "machine nft: add chain inet ruche_networks by_ruche",
+        "r-net-demo sh: [ ! -e /proc/sys/net/ipv4/ip_forward ] || echo 1 > /proc/sys/net/ipv4/ip_forward",
+        "r-net-demo sh: [ ! -e /proc/sys/net/bridge/bridge-nf-call-iptables ] || echo 0 > /proc/sys/net/bridge/bridge-nf-call-iptables",
+        "r-net-demo sh: [ ! -e /proc/sys/net/bridge/bridge-nf-call-ip6tables ] || echo 0 > /proc/sys/net/bridge/bridge-nf-call-ip6tables",
+        "r-net-demo sh: [ ! -e /proc/sys/net/ipv4/conf/all/send_redirects ] || echo 0 > /proc/sys/net/ipv4/conf/all/send_redirects",
+        "r-net-demo sh: [ ! -e /proc/sys/net/ipv4/conf/default/send_redirects ] || echo 0 > /proc/sys/net/ipv4/conf/default/send_redirects",
+        "r-net-demo ip: link set dev vx0 mtu 1450 master br0 up",
+        "r-net-demo ip: link set dev tweb1 mtu 1450 master br0 up",
+        "r-net-demo ip: link set dev br0 mtu 1450 address 02:42:0a:00:01:02 up",
+        "r-net-demo ip: address replace 10.0.1.2/24 dev br0",
+        "r-net-demo ip: address replace 10.0.1.9/32 dev br0",
+        "r-net-demo ip: link set dev gw mtu 1500 address 02:42:a9:fe:ff:02 up",
+        "r-net-demo ip: address replace 169.254.255.2/32 dev gw",
+        "r-net-demo ip: neigh replace 169.254.255.1 lladdr 02:42:a9:fe:ff:01 dev gw nud permanent",
+        "r-net-demo ip: route replace default via 169.254.255.1 onlink dev gw",
+        "r-net-demo ip: neigh replace 10.0.1.4 lladdr 02:42:0a:00:01:04 dev vx0 nud permanent",
+        "r-web1 ip: link set dev eth0 mtu 1450 address 02:42:0a:00:01:03 up",
+        "r-web1 ip: address replace 10.0.1.3/24 dev eth0",
+        "r-web1 ip: route replace default via 10.0.1.2 onlink dev eth0",
+      ],
+      [
+        "r-net-demo bridge: fdb replace 02:42:0a:00:01:04 dev vx0 dst 192.0.2.2 self permanent",
+        "r-net-demo bridge: fdb replace 02:42:0a:00:01:04 dev vx0 master static",
+      ],
+      [
+        "machine wait: link show dev ruche.demo",
+        "r-net-demo nft: add table bridge ruche_networks",
+        "r-net-demo nft: delete table bridge ruche_networks",
+        "r-net-demo nft: table bridge ruche_networks {",
+        "r-net-demo nft:   map tasks { type ifname : verdict; size 256; elements = { "tweb1" : goto from_web1 }; }",
+        "r-net-demo nft:   chain from_tasks {",
+        "r-net-demo nft:     type filter hook prerouting priority -300;",
+        "r-net-demo nft:     iifname "vx0" accept",
+        "r-net-demo nft:     iifname vmap @tasks",
+        "r-net-demo nft:     iifname "t*" drop",
+        "r-net-demo nft:   }",
+        "r-net-demo nft:   chain from_web1 {",
+        "r-net-demo nft:     ether saddr != 02:42:0a:00:01:03 drop",
+        "r-net-demo nft:     ip saddr { 10.0.1.3 } ip daddr != 169.254.255.53 accept",
+        "r-net-demo nft:     ip daddr 169.254.255.53 limit rate over 5000/second burst 250 packets drop",
+        "r-net-demo nft:     ip saddr { 10.0.1.3 } accept",
+        "r-net-demo nft:     arp saddr ip { 10.0.1.3 } accept",
+        "r-net-demo nft:     drop",
+        "r-net-demo nft:   }",
+        "r-net-demo nft: }",
+        "r-net-demo nft: add chain bridge ruche_networks by_ruche",
+        "r-net-demo nft: add table inet ruche_networks",
+        "r-net-demo nft: delete table inet ruche_networks",
+        "r-net-demo nft: table inet ruche_networks {",
+        "r-net-demo nft:   map services4 { type ipv4_addr : verdict; elements = { 10.0.1.9 : goto to_demo_web_4 }; }",
+        "r-net-demo nft:   map services6 { type ipv6_addr : verdict; }",
+        "r-net-demo nft:   chain as_this_node {",
+        "r-net-demo nft:     type nat hook postrouting priority srcnat;",
+        "r-net-demo nft:     meta nfproto ipv4 ct status dnat snat ip to 10.0.1.2",
+        "r-net-demo nft:   }",
+        "r-net-demo nft:   chain to_demo_web_4 {",
+        "r-net-demo nft:     dnat ip to numgen inc mod 2 map { 0 : 10.0.1.3, 1 : 10.0.1.4 }",
+        "r-net-demo nft:   }",
+        "r-net-demo nft:   chain to_services {",
+        "r-net-demo nft:     type nat hook prerouting priority dstnat;",
+        "r-net-demo nft:     meta l4proto { tcp, udp, sctp } ip daddr vmap @services4",
+        "r-net-demo nft:     meta l4proto { tcp, udp, sctp } ip6 daddr vmap @services6",
+        "r-net-demo nft:   }",
+        "r-net-demo nft:   chain within_alone {",
+        "r-net-demo nft:     type filter hook prerouting priority raw;",
+        "r-net-demo nft:     iifname "br0" ip daddr 10.0.1.0/24 accept",
+        "r-net-demo nft:     notrack",
+        "r-net-demo nft:   }",
+        "r-net-demo nft: }",
+        "r-net-demo nft: add chain inet ruche_networks by_ruche",
+        "r-net-demo wait: link show dev tweb1",
+        "r-net-demo wait: link show dev gw",
+        "r-web1 nft: add table inet ruche_networks",
+        "r-web1 nft: delete table inet ruche_networks",
+        "r-web1 nft: table inet ruche_networks {",
+        "r-web1 nft:   map services4 { type ipv4_addr : verdict; elements = { 10.0.1.9 : goto to_demo_web_4 }; }",
+        "r-web1 nft:   map services6 { type ipv6_addr : verdict; }",
+        "r-web1 nft:   chain to_demo_web_4 {",
+        "r-web1 nft:     dnat ip to numgen inc mod 2 map { 0 : 10.0.1.3, 1 : 10.0.1.4 }",
+        "r-web1 nft:   }",
+        "r-web1 nft:   chain to_services {",
+        "r-web1 nft:     type nat hook output priority -100;",
+        "r-web1 nft:     meta l4proto { tcp, udp, sctp } ip daddr vmap @services4",
+        "r-web1 nft:     meta l4proto { tcp, udp, sctp } ip6 daddr vmap @services6",
+        "r-web1 nft:   }",
+        "r-web1 nft: }",
+        "r-web1 nft: add chain inet ruche_networks by_ruche",
+        "r-web1 wait: link show dev eth0",
+      ],
+    ]
+  `);
+});
+
+test('tasks that name no network are linked by one program for all, and one each; those that were there take none, nor do those that go', () => {
+  const aloneOnes = (...ids: readonly string[]) =>
+    planNode({
+      ...knownNetworks(),
+      alone: ids.map((id, at) => ({ id: id as TaskId, namespace: `r-${id}`, address: `169.254.0.${at + 1}` })),
+    });
+  const before = aloneOnes('old');
+  const after = aloneOnes('old', 'one', 'two');
+  const there = new Map([...before, ['r-one', []], ['r-two', []]]);
+  expect(textOf(there, after)).toMatchInlineSnapshot(`
+    [
+      [
+        "machine ip: link add ruche._one mtu 1500 address 02:42:a9:fe:ff:01 type veth peer name eth0 netns r-one",
+        "machine ip: link set dev ruche._one mtu 1500 address 02:42:a9:fe:ff:01 up",
+        "machine ip: link add ruche._two mtu 1500 address 02:42:a9:fe:ff:01 type veth peer name eth0 netns r-two",
+        "machine ip: link set dev ruche._two mtu 1500 address 02:42:a9:fe:ff:01 up",
+      ],
+      [
+        "machine ip: link set dev ruche._one mtu 1500 address 02:42:a9:fe:ff:01 up",
+        "machine ip: address replace 169.254.255.1/32 dev ruche._one",
+        "machine ip: neigh replace 169.254.0.2 lladdr 02:42:a9:fe:00:02 dev ruche._one nud permanent",
+        "machine ip: address replace 169.254.255.53/32 dev ruche._one",
+        "machine ip: route replace 169.254.0.2 dev ruche._one",
+        "machine ip: link set dev ruche._two mtu 1500 address 02:42:a9:fe:ff:01 up",
+        "machine ip: address replace 169.254.255.1/32 dev ruche._two",
+        "machine ip: neigh replace 169.254.0.3 lladdr 02:42:a9:fe:00:03 dev ruche._two nud permanent",
+        "machine ip: address replace 169.254.255.53/32 dev ruche._two",
+        "machine ip: route replace 169.254.0.3 dev ruche._two",
+        "r-one ip: link set dev eth0 mtu 1500 address 02:42:a9:fe:00:02 up",
+        "r-one ip: address replace 169.254.0.2/32 dev eth0",
+        "r-one ip: neigh replace 169.254.255.1 lladdr 02:42:a9:fe:ff:01 dev eth0 nud permanent",
+        "r-one ip: route replace default via 169.254.255.1 onlink dev eth0",
+        "r-two ip: link set dev eth0 mtu 1500 address 02:42:a9:fe:00:03 up",
+        "r-two ip: address replace 169.254.0.3/32 dev eth0",
+        "r-two ip: neigh replace 169.254.255.1 lladdr 02:42:a9:fe:ff:01 dev eth0 nud permanent",
+        "r-two ip: route replace default via 169.254.255.1 onlink dev eth0",
+      ],
+      [
+        "machine wait: link show dev ruche._one",
+        "machine wait: link show dev ruche._two",
+      ],
+    ]
+  `);
+  expect(textOf(new Map([[MACHINE, before.get(MACHINE) ?? []]]), before)).toEqual([]);
+});
+
+test('where all is as planned there is nothing to do', () => {
+  expect(textOf(complete)).toEqual([]);
+});
+
+test('what one new endpoint takes does not depend on how many there are', () => {
+  const endpoint = (at: number) => ({ addresses: [`10.0.1.${at}/24`], node: '192.0.2.2' });
+  const next = planNode(knownNetworks(demoNetwork({ remote: [endpoint(4), endpoint(5)] })));
+  expect(textOf(complete, next)).toEqual([
+    [`${SANDBOX} ip: neigh replace 10.0.1.5 lladdr 02:42:0a:00:01:05 dev vx0 nud permanent`],
+    [
+      `${SANDBOX} bridge: fdb replace 02:42:0a:00:01:05 dev vx0 dst 192.0.2.2 self permanent`,
+      `${SANDBOX} bridge: fdb replace 02:42:0a:00:01:05 dev vx0 master static`,
+    ],
+  ]);
+  expect(textOf(next)).toEqual([
+    [`${SANDBOX} ip: neigh delete 10.0.1.5 dev vx0`],
+    [
+      `${SANDBOX} bridge: fdb delete 02:42:0a:00:01:05 dev vx0 dst 192.0.2.2 self`,
+      `${SANDBOX} bridge: fdb delete 02:42:0a:00:01:05 dev vx0 master`,
+    ],
+  ]);
+});
+
+test('a link that is down or has another size is set right; a device for another id is made anew, with all that was on it', () => {
+  const changed = (change: (item: Item) => Item) =>
+    new Map([...complete].map(([name, items]) => [name, items.map(change)]));
+  const down = changed((item) =>
+    item.kind === 'link' && item.name === 'br0' ? { ...item, isDown: true, mtu: 9000 } : item,
+  );
+  expect(textOf(down)).toEqual([[`${SANDBOX} ip: link set dev br0 mtu 1450 address 02:42:0a:00:01:02 up`]]);
+  const other = changed((item) => (item.kind === 'link' && item.type === 'vxlan' ? { ...item, vxlanId: 5 } : item));
+  const lines = textOf(other).flat();
+  expect(lines[0]).toBe(`${SANDBOX} ip: link delete vx0`);
+  expect(lines.filter((line) => /link add vx0|neigh replace|fdb replace/.test(line))).toHaveLength(4);
+});
+
+test('of a pair of which one end is not there the other goes, and both are made again', () => {
+  const lost = without('r-web1', (item) => item.kind === 'link');
+  const lines = textOf(lost).flat();
+  expect(lines[0]).toBe(`${SANDBOX} ip: link delete ${portOf(taskId)}`);
+  expect(lines[1]).toBe(
+    `machine ip: link add ${portOf(taskId)} netns ${SANDBOX} mtu 1450 type veth peer name eth0 netns r-web1`,
+  );
+});
+
+test('a task whose namespace is not there yet holds up nothing, and what a task has of its own stays', () => {
+  const absent = new Map([...complete].filter(([name]) => name !== 'r-web1'));
+  absent.set(
+    SANDBOX,
+    (complete.get(SANDBOX) ?? []).filter((item) => item.kind !== 'link' || item.name !== portOf(taskId)),
+  );
+  expect(textOf(absent)).toEqual([]);
+  const own: Item = { kind: 'address', device: 'eth0', address: '10.9.9.9/32' };
+  const more = new Map([...complete, ['r-web1', [...(complete.get('r-web1') ?? []), own]] as const]);
+  expect(textOf(more)).toEqual([]);
+});
+
+test('what nobody plans any more goes: sandboxes with all that is in them', () => {
+  expect(textOf(complete, planNode(knownNetworks()))).toEqual([
+    [`machine ip: netns delete ${SANDBOX}`],
+    ['machine ip: link delete ruche.demo'],
+    ['machine nft: delete table inet ruche_networks'],
+  ]);
+});
