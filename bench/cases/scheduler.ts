@@ -1,7 +1,7 @@
 import { assert, SeededRandom } from '../../src/base/index.ts';
 import { createLoops } from '../../src/control/index.ts';
-import { pipeline } from '../../src/control/pipeline.ts';
-import { scheduleLoop } from '../../src/control/schedule/index.ts';
+import { pipeline } from '../../src/control/runtime/pipeline.ts';
+import { scheduleLoop } from '../../src/control/scheduler/index.ts';
 import type { ServiceSpec } from '../../src/model/index.ts';
 import type { Transaction } from '../../src/store/index.ts';
 import type { Bench } from '../runner/bench.ts';

@@ -1,5 +1,5 @@
 import { SeededRandom } from '../../src/base/index.ts';
-import { PENDING_MESSAGE } from '../../src/control/allocate/index.ts';
+import { PENDING_MESSAGE } from '../../src/control/allocator/index.ts';
 import {
   type ContainerId,
   type Network,

@@ -25,9 +25,9 @@ export {
   tasksInNetwork,
   WAITING_MESSAGE,
   type Writes,
-} from './allocate/index.ts';
-export { type Brake, staysUntil } from './brake/index.ts';
-export type { Loop, LoopContext, Quarantined } from './loop.ts';
+} from './allocator/index.ts';
+export { type Brake, staysUntil } from './eviction-pause/index.ts';
+export type { Loop, LoopContext, Quarantined } from './runtime/loop.ts';
 export { createLoops, serviceLoops } from './loops.ts';
 export {
   concernsMembers,
@@ -39,8 +39,8 @@ export {
   nodeRemoval,
   planMembers,
 } from './members/index.ts';
-export { explainNode, type NodeAnswer } from './schedule/index.ts';
-export { type Steps, takeAll } from './steps.ts';
-export { takenBack } from './taken-back.ts';
+export { explainNode, type NodeAnswer } from './scheduler/index.ts';
+export { type Steps, takeAll } from './runtime/steps.ts';
+export { takenBack } from './runtime/reverted-changes.ts';
 export { type AttachmentRequest, attach, describe, detach, refuseUnattachable } from './tasks/index.ts';
 export { isDirty } from './update/index.ts';

@@ -1,17 +1,17 @@
-import { allocateLoop } from './allocate/index.ts';
-import { brakeLoop } from './brake/index.ts';
-import { enforceLoop } from './enforce/index.ts';
+import { allocateLoop } from './allocator/index.ts';
+import { brakeLoop } from './eviction-pause/index.ts';
+import { enforceLoop } from './enforcer/index.ts';
 import { featureLevelLoop } from './feature-level/index.ts';
 import { globalLoop } from './global/index.ts';
-import { globalJobLoop, replicatedJobLoop } from './job/index.ts';
-import type { Loop } from './loop.ts';
+import { globalJobLoop, replicatedJobLoop } from './jobs/index.ts';
+import type { Loop } from './runtime/loop.ts';
 import { orphanLoop } from './orphan/index.ts';
-import { pipeline } from './pipeline.ts';
-import { reapLoop } from './reap/index.ts';
-import { replicateLoop } from './replicate/index.ts';
+import { pipeline } from './runtime/pipeline.ts';
+import { reapLoop } from './reaper/index.ts';
+import { replicateLoop } from './replicated/index.ts';
 import { restartLoop } from './restart/index.ts';
 import { rootRotationLoop } from './root-rotation/index.ts';
-import { scheduleLoop } from './schedule/index.ts';
+import { scheduleLoop } from './scheduler/index.ts';
 import { updateLoop } from './update/index.ts';
 
 /**

@@ -4,9 +4,9 @@ import type { Service } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 import { cluster, nodeObject, put, write } from '../store/testing.ts';
 import { globalLoop } from './global/index.ts';
-import { type Loop, MAX_OBJECTS_PER_ACT } from './loop.ts';
-import { replicateLoop } from './replicate/index.ts';
-import { takeAll } from './steps.ts';
+import { type Loop, MAX_OBJECTS_PER_ACT } from './runtime/loop.ts';
+import { replicateLoop } from './replicated/index.ts';
+import { takeAll } from './runtime/steps.ts';
 import { updateLoop } from './update/index.ts';
 
 /** How often all tasks of a service are asked for in what follows a change of the service. */

@@ -3,8 +3,8 @@ import { canonical } from './json/canonical.ts';
 import { type NetworkSpec, networkCreateSchema } from './network/network.ts';
 import { type NodeSpec, nodeSpecSchema } from './node/node.ts';
 import { type ConfigSpec, configSpecSchema, type SecretSpec, secretSpecSchema } from './secret/secret.ts';
-import { defaultSwarmSpec } from './swarm/settings.ts';
-import { type SwarmSpec, swarmSpecSchema } from './swarm/swarm.ts';
+import { defaultSwarmSpec } from './cluster/settings.ts';
+import { type SwarmSpec, swarmSpecSchema } from './cluster/cluster.ts';
 import { type ClusterVolumeSpec, clusterVolumeSpecSchema } from './volume/volume.ts';
 
 export function canonicalNodeSpec(spec: NodeSpec): NodeSpec {

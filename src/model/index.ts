@@ -34,7 +34,7 @@ export { type Nonconformity, nonconformity } from './json/conform.ts';
 export { decodeJson } from './json/decode.ts';
 export { encodeJson } from './json/encode.ts';
 export type { Integer } from './json/schema.ts';
-export type { Shown } from './json/show.ts';
+export type { Shown } from './json/api-form.ts';
 export { type Json, type JsonSource, parseJson } from './json/syntax.ts';
 export type { InternalMeta, Meta, ObjectVersion, Timestamp } from './meta.ts';
 export { checkDnsName, checkSecretName, nameKey, randomName, taskDisplayName } from './names.ts';
@@ -70,7 +70,7 @@ export {
   type ServiceInNetwork,
   type TaskInNetwork,
   USUAL_DATA_PATH_MTU,
-} from './network/network-fact.ts';
+} from './network/network-record.ts';
 export {
   type Family,
   formatAddress,
@@ -201,10 +201,10 @@ export {
   type UpdateConfig,
 } from './service/service-spec.ts';
 export { expandContainer } from './service/template-check.ts';
-export { unbuiltField } from './service/unbuilt.ts';
+export { unbuiltField } from './service/unsupported.ts';
 export { acceptServiceSpec, checkServiceSpec } from './service/validate.ts';
-export { featureLevels, levelRefusal, rucheVersionOf } from './swarm/feature-level.ts';
-export { brakeHoldMs, checkClusterLabels, clusterLabels } from './swarm/labels.ts';
+export { featureLevels, levelRefusal, rucheVersionOf } from './cluster/feature-level.ts';
+export { brakeHoldMs, checkClusterLabels, clusterLabels } from './cluster/labels.ts';
 export {
   certificateExpiryMs,
   defaultSwarmSpec,
@@ -213,7 +213,7 @@ export {
   oldSnapshots,
   snapshotInterval,
   taskHistoryLimit,
-} from './swarm/settings.ts';
+} from './cluster/settings.ts';
 export {
   backupRequestSchema,
   type Cluster,
@@ -231,7 +231,7 @@ export {
   swarmJoinRequestSchema,
   swarmSpecSchema,
   swarmUnlockRequestSchema,
-} from './swarm/swarm.ts';
+} from './cluster/cluster.ts';
 export {
   NODE_ID_LABEL,
   SERVICE_ID_LABEL,
@@ -251,8 +251,8 @@ export {
   type TaskStatus,
 } from './task/task.ts';
 export { observedAt, runningSince } from './task/times.ts';
-export { TemplateBudget } from './template/budget.ts';
-export { type ExtraFunctions, expandTemplate, type TemplateContext } from './template/expand.ts';
+export { TemplateBudget } from './go-template/budget.ts';
+export { type ExtraFunctions, expandTemplate, type TemplateContext } from './go-template/expand.ts';
 export {
   compareTimestamps,
   instantOf,

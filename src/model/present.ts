@@ -1,6 +1,6 @@
 import type { NetworkId } from './ids.ts';
 import { always, bool, int, list, map, since, string, struct, time, uint32, uint64 } from './json/schema.ts';
-import { type Shown, show } from './json/show.ts';
+import { type Shown, show } from './json/api-form.ts';
 import type { Network } from './network/network.ts';
 import { type Node, nodeDescriptionSchema, nodeSpecSchema } from './node/node.ts';
 import { type Config, configSpecSchema, type Secret } from './secret/secret.ts';
@@ -14,7 +14,7 @@ import {
   type TaskSpec,
   taskSpecSchema,
 } from './service/service-spec.ts';
-import { type Cluster, DEFAULT_DATA_PATH_PORT, swarmSpecSchema } from './swarm/swarm.ts';
+import { type Cluster, DEFAULT_DATA_PATH_PORT, swarmSpecSchema } from './cluster/cluster.ts';
 import type { Task, TaskAttachment } from './task/task.ts';
 import { clusterVolumeSpecSchema, type Volume } from './volume/volume.ts';
 

@@ -7,8 +7,8 @@ import { parsePrefix } from './network/prefix.ts';
 import { specialMeaning } from './network/special-ranges.ts';
 import type { NodeSpec } from './node/node.ts';
 import type { ConfigSpec, SecretSpec } from './secret/secret.ts';
-import { checkClusterLabels } from './swarm/labels.ts';
-import type { SwarmInitRequest, SwarmSpec } from './swarm/swarm.ts';
+import { checkClusterLabels } from './cluster/labels.ts';
+import type { SwarmInitRequest, SwarmSpec } from './cluster/cluster.ts';
 
 /** Exclusive limits of Swarm. */
 const SECRET_LIMIT_BYTES = 500 * 1024;

@@ -1,6 +1,6 @@
 import type { Instant } from '../base/index.ts';
 import type { NodeId, Task, TaskId } from '../model/index.ts';
-import type { UsedTable } from './service-uses.ts';
+import type { UsedTable } from './indexes/service-uses.ts';
 import type { TableName, Tables, WritableTable } from './tables.ts';
 
 /**

@@ -1,17 +1,17 @@
 import { IdMap } from '../base/index.ts';
 import type { Node, NodeState, Service, ServiceId, Task, TaskState, TaskTemplate } from '../model/index.ts';
 import { nameKey } from '../model/index.ts';
-import { DataPaths } from './data-paths.ts';
-import { IdGroups } from './id-groups.ts';
-import { PublishedPorts } from './published-ports.ts';
-import { ServiceUses } from './service-uses.ts';
-import { SharedTexts } from './shared-texts.ts';
-import { SortedIds } from './sorted-ids.ts';
-import { StateCounts } from './state-counts.ts';
+import { DataPaths } from './indexes/data-paths.ts';
+import { IdGroups } from './indexes/id-groups.ts';
+import { PublishedPorts } from './indexes/published-ports.ts';
+import { ServiceUses } from './indexes/service-uses.ts';
+import { SharedTexts } from './string-pool.ts';
+import { SortedIds } from './indexes/sorted-ids.ts';
+import { StateCounts } from './indexes/state-counts.ts';
 import { type TableName, type Tables, tableNames } from './tables.ts';
-import { TaskIndex } from './task-index.ts';
-import { TemplateReferences } from './template-references.ts';
-import { TemplateUses } from './template-uses.ts';
+import { TaskIndex } from './indexes/task-index.ts';
+import { TemplateReferences } from './indexes/template-references.ts';
+import { TemplateUses } from './indexes/template-uses.ts';
 
 export type Rows = { readonly [T in TableName]: IdMap<string, Tables[T]> };
 

@@ -24,7 +24,7 @@ export {
   sizeOf,
   type Transaction,
 } from './change.ts';
-export { checkEntry } from './entry-check.ts';
+export { checkEntry } from './codec/entry-check.ts';
 export {
   decodeEntry,
   type EntryHeader,
@@ -36,9 +36,9 @@ export {
   MAX_TRANSACTION_BYTES,
   sizeInEntry,
   splitTransaction,
-} from './entry-codec.ts';
-export { type PublishMode, portKey } from './published-ports.ts';
-export { type HeldState, snapshotSlices } from './snapshot-codec.ts';
+} from './codec/entry.ts';
+export { type PublishMode, portKey } from './indexes/published-ports.ts';
+export { type HeldState, snapshotSlices } from './codec/snapshot.ts';
 export { type Applied, Store } from './store.ts';
 export {
   idOf,
@@ -49,6 +49,6 @@ export {
   templateKey,
   type WritableTable,
 } from './tables.ts';
-export { INGRESS } from './template-uses.ts';
+export { INGRESS } from './indexes/template-uses.ts';
 export type { View } from './view.ts';
 export { MAX_WATCH_BACKLOG, Watch, type WatchBatch, type WatchOptions } from './watch.ts';

@@ -10,8 +10,8 @@ import {
 } from '../model/index.ts';
 import type { AnyPut } from './change.ts';
 import type { Contents } from './contents.ts';
-import { ownText } from './own-text.ts';
-import { withSharedParts } from './shared-parts.ts';
+import { ownText } from './copy-string.ts';
+import { withSharedParts } from './structural-sharing.ts';
 import type { Tables, WritableTable } from './tables.ts';
 import { internalRow, taskRow } from './task-row.ts';
 import { chooseTemplate } from './templates.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { NodeId, Service, ServiceId, ServiceSpec, TaskId } from '../model/index.ts';
 import type { AssignedPlace, Change, Entry, Precondition } from './change.ts';
-import { decodeEntry, encodeEntry } from './entry-codec.ts';
+import { decodeEntry, encodeEntry } from './codec/entry.ts';
 import { Store } from './store.ts';
 import { cluster, nodeObject, put, serviceObject, taskObject, write } from './testing.ts';
 

@@ -14,7 +14,7 @@ import { assignedBy } from './assign.ts';
 import type { Assign, Changed, Commit, Entry, ObjectChange, Outcome, Put, Transaction } from './change.ts';
 import { Contents } from './contents.ts';
 import { type Found, firstBroken } from './preconditions.ts';
-import { type HeldState, holdState, readSnapshot } from './snapshot-codec.ts';
+import { type HeldState, holdState, readSnapshot } from './codec/snapshot.ts';
 import { heldTask, type Stamp, stamped, stampOf, withChosenTemplate, withKeptVersions } from './stamp.ts';
 import { idOf, type TableName, type Tables, templateKey, type WritableTable } from './tables.ts';
 import type { View } from './view.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Commit } from './change.ts';
-import { snapshotSlices } from './snapshot-codec.ts';
+import { snapshotSlices } from './codec/snapshot.ts';
 import { cluster, nodeObject, put, write } from './testing.ts';
 
 const node = (number: number) => put('node', nodeObject({}, number));

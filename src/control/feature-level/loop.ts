@@ -1,6 +1,6 @@
 import { type Cluster, type Node, type NodeId, type RucheVersion, rucheVersionOf } from '../../model/index.ts';
 import type { Changed, Precondition, Transaction, View } from '../../store/index.ts';
-import { type Loop, MAX_OBJECTS_PER_ACT } from '../loop.ts';
+import { type Loop, MAX_OBJECTS_PER_ACT } from '../runtime/loop.ts';
 
 /**
  * Raises the cluster's feature level to the newest that all managers can take part in, whether they are there or not, and all workers that are not

@@ -1,7 +1,7 @@
 import type { Node, Service, Task } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
-import { staysUntil } from '../brake/index.ts';
-import type { LoopContext } from '../loop.ts';
+import { staysUntil } from '../eviction-pause/index.ts';
+import type { LoopContext } from '../runtime/loop.ts';
 import { belongsOn, mayRunGlobal, resultOf } from '../restart/index.ts';
 import { createOnNode, holdForLast, isLive, type Place, stopTask } from '../tasks/index.ts';
 import { isDirty, isOpen, replaceSlot } from '../update/index.ts';

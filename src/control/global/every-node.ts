@@ -1,7 +1,7 @@
 import type { Node, NodeId, Service, ServiceId, Task } from '../../model/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
-import type { Loop, LoopContext } from '../loop.ts';
-import { eachInSteps } from '../steps.ts';
+import type { Loop, LoopContext } from '../runtime/loop.ts';
+import { eachInSteps } from '../runtime/steps.ts';
 import {
   isLive,
   isOrderLost,
@@ -13,7 +13,7 @@ import {
   stopTask,
   wishChanged,
 } from '../tasks/index.ts';
-import { type Decision, earliest, MAX_CHANGES_PER_ACT, settled, Worklist } from '../worklist.ts';
+import { type Decision, earliest, MAX_CHANGES_PER_ACT, settled, Worklist } from '../runtime/worklist.ts';
 import { TasksOnNodes } from './tasks-on-nodes.ts';
 
 /** What is to be done about a service on one node; `tasks` are those that the service has there, live and history. */

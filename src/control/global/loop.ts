@@ -1,4 +1,4 @@
-import type { Loop } from '../loop.ts';
+import type { Loop } from '../runtime/loop.ts';
 import { isGlobal } from '../tasks/index.ts';
 import { decideOnChangedNode, decideOnNode } from './decide.ts';
 import { everyNodeLoop } from './every-node.ts';

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { Node, NodeId } from '../../model/index.ts';
 import { cluster, type NodeInput } from '../../store/testing.ts';
 import { type LogMembers, planMembers } from './plan.ts';
-import { demotion, demotionConditions } from './refuse.ts';
+import { demotion, demotionConditions } from './demotion.ts';
 
 type Reach = 'reachable' | 'unreachable' | 'unknown';
 

@@ -1,7 +1,7 @@
 import { type Instant, Refusal } from '../../base/index.ts';
 import type { Node } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
-import { restOf } from '../allocate/index.ts';
+import { restOf } from '../allocator/index.ts';
 
 /**
  * Takes a node off the cluster; its addresses go to rest. Refuses managers, and nodes that are not down unless forced. Its tasks, as

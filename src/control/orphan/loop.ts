@@ -1,10 +1,10 @@
 import { compareStates, type Node, type NodeId, type Task } from '../../model/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
-import { keyedLoop } from '../keyed-loop.ts';
-import type { Loop, LoopContext } from '../loop.ts';
-import { eachInSteps } from '../steps.ts';
+import { keyedLoop } from '../runtime/keyed-loop.ts';
+import type { Loop, LoopContext } from '../runtime/loop.ts';
+import { eachInSteps } from '../runtime/steps.ts';
 import { isAliveAgain, observe, replaceTask } from '../tasks/index.ts';
-import { type Decision, MAX_CHANGES_PER_ACT, settled, Worklist } from '../worklist.ts';
+import { type Decision, MAX_CHANGES_PER_ACT, settled, Worklist } from '../runtime/worklist.ts';
 
 /** How long a node may be down before its tasks are given up, ms of store time, as in Swarm. */
 const GIVE_UP_MS = 24 * 3_600_000;

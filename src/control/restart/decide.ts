@@ -1,7 +1,7 @@
 import { isJob, isTerminal, type Node, restartPolicy, type Service, type Task } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
-import { staysUntil } from '../brake/index.ts';
-import type { LoopContext } from '../loop.ts';
+import { staysUntil } from '../eviction-pause/index.ts';
+import type { LoopContext } from '../runtime/loop.ts';
 import {
   createTask,
   desire,
@@ -24,9 +24,9 @@ import {
   tasksOfPlace,
   taskUnchanged,
 } from '../tasks/index.ts';
-import { type Decision, settled } from '../worklist.ts';
+import { type Decision, settled } from '../runtime/worklist.ts';
 import { mayRunGlobal } from './global-node.ts';
-import { decideLeaving, decideStaying, hasSuccessor } from './leave.ts';
+import { decideLeaving, decideStaying, hasSuccessor } from './migration.ts';
 import { completionOf, specOf, wantsRestart } from './policy.ts';
 
 /** Least delay after the second rejection in a row, ms: a person does not notice it, the log does. */

@@ -9,8 +9,8 @@ import {
   unreachableTimeoutMs,
 } from '../../model/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
-import type { Loop, LoopContext } from '../loop.ts';
-import { eachInSteps } from '../steps.ts';
+import type { Loop, LoopContext } from '../runtime/loop.ts';
+import { eachInSteps } from '../runtime/steps.ts';
 import {
   isAliveAgain,
   isLeaving,
@@ -22,7 +22,7 @@ import {
   type SlotKey,
   slotKeyOf,
 } from '../tasks/index.ts';
-import { type Decision, earliest, MAX_CHANGES_PER_ACT, settled, Worklist } from '../worklist.ts';
+import { type Decision, earliest, MAX_CHANGES_PER_ACT, settled, Worklist } from '../runtime/worklist.ts';
 import { decideRestart, isLost } from './decide.ts';
 
 /**

@@ -1,9 +1,9 @@
 import type { Instant } from '../../base/index.ts';
 import type { Cluster, Node, NodeId } from '../../model/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
-import { Deadlines } from '../deadlines.ts';
-import { type Loop, type LoopContext, MAX_OBJECTS_PER_ACT } from '../loop.ts';
-import { earliest } from '../worklist.ts';
+import { Deadlines } from '../runtime/deadlines.ts';
+import { type Loop, type LoopContext, MAX_OBJECTS_PER_ACT } from '../runtime/loop.ts';
+import { earliest } from '../runtime/worklist.ts';
 import { finishRotation } from './finish.ts';
 
 /**

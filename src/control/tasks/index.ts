@@ -5,8 +5,8 @@
 export { type AttachmentRequest, attach, describe, detach, refuseUnattachable } from './attachment.ts';
 export { constraintsOf } from './constraints.ts';
 export { isDirty } from './dirty.ts';
-export { holdFor, holdForLast, holdOver, mayStillRun, STOP_WAIT_MS } from './hold.ts';
-export { isLeaving, mayLeaveLater } from './leave.ts';
+export { holdFor, holdForLast, holdOver, mayStillRun, STOP_WAIT_MS } from './start-delay.ts';
+export { isLeaving, mayLeaveLater } from './migration.ts';
 export { isGlobal, isGlobalJob, isLarge, isOfRun, isReplicated, isReplicatedJob, LARGE_SERVICE } from './mode.ts';
 export { createOnNode, createTask, createTogether, type Hold, type NewTask, startedState } from './new-task.ts';
 export { placementChanged } from './node-change.ts';

@@ -1,6 +1,6 @@
 import { IdMap } from '../../base/index.ts';
 import { desiredReplicas, type Service, type ServiceId, type Task } from '../../model/index.ts';
-import { isLeaving } from './leave.ts';
+import { isLeaving } from './migration.ts';
 import { isLive } from './slot.ts';
 import { SlotSet } from './slot-set.ts';
 

@@ -8,7 +8,7 @@ import {
   taskStateOrder,
 } from '../../model/index.ts';
 import type { Change, Precondition, Transaction } from '../../store/index.ts';
-import type { LoopContext } from '../loop.ts';
+import type { LoopContext } from '../runtime/loop.ts';
 import { timestampOf } from './now.ts';
 
 /** Holds while nobody wrote the task since it was read. */

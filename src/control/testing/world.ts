@@ -19,8 +19,8 @@ import {
 } from '../../model/index.ts';
 import { type Changed, Store, type Transaction, type View } from '../../store/index.ts';
 import { clusterObject } from '../../store/testing.ts';
-import { networkRemoval, OwnerWatch, restOf } from '../allocate/index.ts';
-import type { Loop, Quarantined } from '../loop.ts';
+import { networkRemoval, OwnerWatch, restOf } from '../allocator/index.ts';
+import type { Loop, Quarantined } from '../runtime/loop.ts';
 import { createLoops } from '../loops.ts';
 import { isLive } from '../tasks/index.ts';
 import { FakeAgents } from './agents.ts';

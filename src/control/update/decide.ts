@@ -1,11 +1,11 @@
 import type { Instant } from '../../base/index.ts';
 import type { Service } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
-import type { LoopContext } from '../loop.ts';
+import type { LoopContext } from '../runtime/loop.ts';
 import { isDirty, isLive, parseSlotKey, tasksOfPlace } from '../tasks/index.ts';
-import { type Decision, earliest, MAX_CHANGES_PER_ACT, settled } from '../worklist.ts';
+import { type Decision, earliest, MAX_CHANGES_PER_ACT, settled } from '../runtime/worklist.ts';
 import { bearsAll, isNoted, reactTo, reactToLate, takeFailures } from './failure.ts';
-import type { Pace } from './pace.ts';
+import type { Pace } from './progress.ts';
 import { finishSlot, replaceSlot, rolloutPolicy } from './replace-slot.ts';
 import type { Rollout } from './rollout.ts';
 import { begin, complete, isRolling, isTakenUp, skip } from './status.ts';

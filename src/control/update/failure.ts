@@ -10,13 +10,13 @@ import {
   updateDeadlineMs,
 } from '../../model/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
-import type { LoopContext } from '../loop.ts';
+import type { LoopContext } from '../runtime/loop.ts';
 import { specOf } from '../restart/index.ts';
 import { isLive, isOfSpec, newestOf, placeOf, tasksOfPlace } from '../tasks/index.ts';
 import { rolloutPolicy } from './replace-slot.ts';
 import type { Rollout } from './rollout.ts';
 import { pause, recordFailures, rollBack, withFailures } from './status.ts';
-import { taskOnTrial } from './trial.ts';
+import { taskOnTrial } from './monitored-task.ts';
 
 /** The task that a commit says has ended while it was still wanted. */
 export function endedIn(changed: Changed): Task | undefined {

@@ -8,4 +8,4 @@ export { isDirty } from '../tasks/index.ts';
 export { updateLoop } from './loop.ts';
 export { replaceSlot } from './replace-slot.ts';
 export { isOpen, isRolling } from './status.ts';
-export { taskOnTrial } from './trial.ts';
+export { taskOnTrial } from './monitored-task.ts';

@@ -1,8 +1,8 @@
 import type { NodeId, ServiceId } from '../../model/index.ts';
 import type { Changed, View } from '../../store/index.ts';
-import { keyedLoop } from '../keyed-loop.ts';
-import type { Loop, LoopContext } from '../loop.ts';
-import { eachInSteps } from '../steps.ts';
+import { keyedLoop } from '../runtime/keyed-loop.ts';
+import type { Loop, LoopContext } from '../runtime/loop.ts';
+import { eachInSteps } from '../runtime/steps.ts';
 import {
   isGlobal,
   isLarge,
@@ -14,7 +14,7 @@ import {
   slotKeyOf,
   wishChanged,
 } from '../tasks/index.ts';
-import { type Decision, settled, shareOfWork, Worklist } from '../worklist.ts';
+import { type Decision, settled, shareOfWork, Worklist } from '../runtime/worklist.ts';
 import { decideUpdate, finishHandovers } from './decide.ts';
 import { endedIn } from './failure.ts';
 import { Rollout } from './rollout.ts';

@@ -1,7 +1,7 @@
 import type { Service, Task } from '../../model/index.ts';
 import { isTerminal, rollbackPolicy, updatePolicy } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
-import type { LoopContext } from '../loop.ts';
+import type { LoopContext } from '../runtime/loop.ts';
 import {
   createTask,
   desire,

@@ -15,10 +15,10 @@ import {
   tasksOfPlace,
 } from '../tasks/index.ts';
 import { endedUnseen } from './failure.ts';
-import { Pace } from './pace.ts';
+import { Pace } from './progress.ts';
 import { rolloutPolicy } from './replace-slot.ts';
 import { isRolling } from './status.ts';
-import { reachedBy, taskOnTrial } from './trial.ts';
+import { reachedBy, taskOnTrial } from './monitored-task.ts';
 
 /**
  * Where a roll-out stands, slot by slot: private to the leader and read from the store, whole when the spec is new, part by part, then

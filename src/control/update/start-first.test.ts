@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Task } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { takeAll } from '../steps.ts';
+import { takeAll } from '../runtime/steps.ts';
 import { settledWorld } from '../testing/settled.ts';
 import { globalWeb, seconds, toImage, toImageWith, web } from '../testing/specs.ts';
 import { World } from '../testing/world.ts';

@@ -1,6 +1,6 @@
 import { type Service, type TaskId, timestamp, type UpdateState, type UpdateStatus } from '../../model/index.ts';
 import type { Transaction } from '../../store/index.ts';
-import type { LoopContext } from '../loop.ts';
+import type { LoopContext } from '../runtime/loop.ts';
 
 /** Whether a roll-out or roll-back is under way. */
 export function isRolling(service: Service): boolean {

@@ -1,6 +1,6 @@
 import { Refusal } from '../../base/index.ts';
-import { TemplateBudget } from '../template/budget.ts';
-import { expandTemplate, type TemplateContext } from '../template/expand.ts';
+import { TemplateBudget } from '../go-template/budget.ts';
+import { expandTemplate, type TemplateContext } from '../go-template/expand.ts';
 import type { ContainerSpec, Mount } from './container-spec.ts';
 
 /** Stands in for the task that will be: no labels are known yet, so a label that a template needs must be read with `index`. */

@@ -7,7 +7,7 @@ import { convertedServiceSpec } from './canonical.ts';
 import type { ContainerSpec, Healthcheck, ResourceRequirements } from './container-spec.ts';
 import { checkConversion } from './convert-checks.ts';
 import { isImageName } from './image-name.ts';
-import { checkPossible } from './impossible.ts';
+import { checkPossible } from './feasibility.ts';
 import { checkLabels } from './labels.ts';
 import { checkReferences } from './references.ts';
 import {

@@ -1,6 +1,0 @@
-/**
- * What is not replaced at once though its node is down: the service asks for patience, or so many nodes vanished together that the network is
- * more likely to blame than the machines.
- */
-export { type Brake, brakeLoop } from './loop.ts';
-export { staysUntil } from './patience.ts';

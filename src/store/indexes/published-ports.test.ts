@@ -1,0 +1,79 @@
+import { expect, test } from 'vitest';
+import type { Service, ServiceSpec } from '../../model/index.ts';
+import { INGRESS, type Precondition } from '../index.ts';
+import { cluster, put, serviceObject, write } from '../testing.ts';
+
+const ports = (...numbers: ReadonlyArray<readonly [number, ('ingress' | 'host')?]>): Partial<ServiceSpec> => ({
+  EndpointSpec: {
+    Ports: numbers.map(([PublishedPort, PublishMode = 'ingress']) => ({ Protocol: 'tcp', PublishedPort, PublishMode })),
+  },
+});
+
+test('ports are found by what services ask for and by what they were given', () => {
+  const store = cluster({ services: [{ spec: ports([80], [0]) }, { spec: ports([80, 'host'], [81, 'host']) }] });
+  const found = (key: string) => [...store.servicesPublishing(key)].map(({ ID }) => ID);
+  expect([found('tcp/80'), found('tcp/81'), found('udp/80'), found('tcp/0')]).toEqual([
+    ['service1', 'service2'],
+    ['service2'],
+    [],
+    [],
+  ]);
+  const [first] = store.list('service');
+  const given: Service = {
+    ...serviceObject(),
+    ...first,
+    Endpoint: { Ports: [{ Protocol: 'tcp', PublishedPort: 30_000 }] },
+  };
+  write(store, [put('service', given)]);
+  expect(found('tcp/30000')).toEqual(['service1']);
+  write(store, [{ kind: 'remove', table: 'service', id: 'service1' }]);
+  expect([found('tcp/30000'), found('tcp/80')]).toEqual([[], ['service2']]);
+});
+
+test('a port is free for who would clash with nobody', () => {
+  const store = cluster({ services: [{ spec: ports([80], [8080, 'host']) }] });
+  const isFree = (port: string, mode: 'ingress' | 'host', exceptId?: string) => {
+    const precondition: Precondition = {
+      kind: 'portFree',
+      table: 'service',
+      port,
+      mode,
+      ...(exceptId && { exceptId }),
+    };
+    const entry = {
+      version: 1,
+      epoch: 1,
+      storeTime: 0,
+      transactions: [{ preconditions: [precondition], changes: [] }],
+    };
+    return store.apply(store.index + 1, entry as never).outcomes[0]?.applied;
+  };
+  expect(isFree('tcp/80', 'ingress')).toBe(false);
+  expect(isFree('tcp/80', 'host')).toBe(false);
+  expect(isFree('tcp/80', 'ingress', 'service1')).toBe(true);
+  expect(isFree('udp/80', 'ingress')).toBe(true);
+  expect(isFree('tcp/8080', 'ingress')).toBe(false);
+  expect(isFree('tcp/8080', 'host')).toBe(true);
+});
+
+test('an object is unused while no service names it', () => {
+  const TaskTemplate = { Networks: [{ Target: 'net1' }] };
+  const store = cluster({ services: [{ spec: { TaskTemplate } }] });
+  const isUnused = (id: string) => {
+    const preconditions: readonly Precondition[] = [{ kind: 'unused', table: 'network', id }];
+    const entry = { version: 1, epoch: 1, storeTime: 0, transactions: [{ preconditions, changes: [] }] } as const;
+    return store.apply(store.index + 1, entry).outcomes[0]?.applied;
+  };
+  expect([isUnused('net1'), isUnused('net2')]).toEqual([false, true]);
+});
+
+test('templates are found by the networks that their tasks join', () => {
+  const TaskTemplate = { Networks: [{ Target: 'net1' }], ContainerSpec: { Image: 'web:1' } };
+  const store = cluster({
+    services: [{ spec: { TaskTemplate } }, { spec: ports([80]) }, { spec: ports([80, 'host']) }],
+  });
+  const found = (network: string) => [...store.templatesUsing(network)].map(({ ServiceID }) => ServiceID);
+  expect([found('net1'), found(INGRESS), found('net2')]).toEqual([['service1'], ['service2'], []]);
+  write(store, [{ kind: 'remove', table: 'service', id: 'service1' }]);
+  expect(found('net1')).toEqual([]);
+});
