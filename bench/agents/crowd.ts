@@ -1,5 +1,5 @@
-import { StatusOutbox } from '../../src/agent/outbox.ts';
-import { Sessions } from '../../src/agent/sessions.ts';
+import { Sessions } from '../../src/agent/session/session-loop.ts';
+import { StatusOutbox } from '../../src/agent/session/status-outbox.ts';
 import {
   type KeyedCertificate,
   listed,

@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { Refusal } from '../base/index.ts';
 import type { NetworkId, TaskId } from '../model/index.ts';
 import { AgentWorld, complete, increment, task, template, worldWith } from './agent-world.ts';
-import { noTaskNetwork } from './ports.ts';
-import { decodeState } from './state-format.ts';
+import { noTaskNetwork } from './dependencies.ts';
+import { decodeState } from './state/format.ts';
 
 describe('ends of the process', () => {
   test.each([

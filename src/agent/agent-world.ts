@@ -19,9 +19,9 @@ import {
   memoryTransport,
 } from '../rpc/index.ts';
 import { type Agent, type AgentOptions, createAgent } from './agent.ts';
-import { MemoryTaskFiles } from './memory-files.ts';
-import type { AgentLog, AgentStateStorage } from './ports.ts';
-import { memoryStateStorage } from './state-file.ts';
+import { MemoryTaskFiles } from './container/memory-task-files.ts';
+import type { AgentLog, AgentStateStorage } from './dependencies.ts';
+import { memoryStateStorage } from './state/storage.ts';
 
 export const NODE = 'node1' as NodeId;
 export const SERVICE = 'service1' as ServiceId;

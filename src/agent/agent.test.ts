@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { NetworkId, TaskId } from '../model/index.ts';
 import { AgentWorld, complete, fence, IMAGE, increment, NODE, task, template, worldWith } from './agent-world.ts';
-import { noTaskNetwork } from './ports.ts';
+import { noTaskNetwork } from './dependencies.ts';
 
 describe('the way of a task', () => {
   test('from assigned to running, with its statuses in order and the container named and labelled', async () => {

@@ -9,20 +9,26 @@ import {
   taskIdOf,
 } from '../model/index.ts';
 import type { RemoteManager, Transport } from '../rpc/index.ts';
+import { EngineFollower } from './container/engine-watcher.ts';
 import { withDeadline } from './deadline.ts';
-import { EngineFollower } from './engine-follower.ts';
-import { HeldPayloads } from './held-payloads.ts';
-import { type FetchImage, ImageShelf } from './images.ts';
-import { taskLogs } from './logs.ts';
-import { StatusOutbox } from './outbox.ts';
-import { type AgentLog, type AgentStateStorage, noTaskNetwork, type TaskFiles, type TaskNetwork } from './ports.ts';
-import type { ToldOfCluster } from './session.ts';
-import { Sessions } from './sessions.ts';
-import { decodeState } from './state-format.ts';
-import { StateSaver } from './state-saver.ts';
-import { StepRunner } from './step-runner.ts';
-import { WorkQueue } from './work-queue.ts';
-import { Worker } from './worker.ts';
+import {
+  type AgentLog,
+  type AgentStateStorage,
+  noTaskNetwork,
+  type TaskFiles,
+  type TaskNetwork,
+} from './dependencies.ts';
+import { type FetchImage, ImageShelf } from './images/image-puller.ts';
+import { taskLogs } from './logs/task-logs.ts';
+import { HeldPayloads } from './session/payload-cache.ts';
+import type { ToldOfCluster } from './session/session.ts';
+import { Sessions } from './session/session-loop.ts';
+import { StatusOutbox } from './session/status-outbox.ts';
+import { decodeState } from './state/format.ts';
+import { StateSaver } from './state/saver.ts';
+import { StepRunner } from './task/step-runner.ts';
+import { Worker } from './task/task-manager.ts';
+import { WorkQueue } from './task/work-queue.ts';
 
 const DESCRIBE_TIMEOUT_MS = 5000;
 /** `leave` waits so long for tasks to stop by themselves, then removes their containers by force, ms. Swarm: 15 s for all. */

@@ -8,9 +8,9 @@
  * - No secret and no registry credential is written to the agent's file.
  */
 export { type Agent, type AgentOptions, createAgent } from './agent.ts';
+export { portsBesideEngine, portsMadeWith, portsOf } from './container/host-ports.ts';
+export { MemoryTaskFiles } from './container/memory-task-files.ts';
 export { pause } from './deadline.ts';
-export { portsBesideEngine, portsMadeWith, portsOf } from './host-ports.ts';
-export { MemoryTaskFiles } from './memory-files.ts';
 export {
   type AgentLog,
   type AgentStateStorage,
@@ -18,6 +18,6 @@ export {
   type TaskFile,
   type TaskFiles,
   type TaskNetwork,
-} from './ports.ts';
-export type { ToldOfCluster } from './session.ts';
-export { fileStateStorage, memoryStateStorage } from './state-file.ts';
+} from './dependencies.ts';
+export type { ToldOfCluster } from './session/session.ts';
+export { fileStateStorage, memoryStateStorage } from './state/storage.ts';

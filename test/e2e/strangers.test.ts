@@ -3,8 +3,6 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { issueNodeCertificate, type KeyedCertificate } from '../../src/ca/index.ts';
 import { clusterWithRoot, DAY, foreignRoot, member } from '../../src/ca/testing.ts';
 import type { ClusterId, NodeId, NodeRole } from '../../src/model/index.ts';
-import { agentSession } from '../../src/rpc/agents/agent-methods.ts';
-import { serveAgentStreams } from '../../src/rpc/agents/transport.ts';
 import {
   certificateRenew,
   clusterMethods,
@@ -13,7 +11,9 @@ import {
   type Peers,
   type StreamMethod,
 } from '../../src/rpc/index.ts';
+import { agentSession } from '../../src/rpc/protocol/agent-methods.ts';
 import { serving } from '../../src/rpc/testing/tls-cluster.ts';
+import { serveAgentStreams } from '../../src/rpc/transport/agent/stream-transport.ts';
 import { Daemon } from './harness/daemon.ts';
 import { clock, daemonAs, eavesdrop, joinAs, tcpFrom, tlsFrom } from './harness/stranger.ts';
 

@@ -3,10 +3,10 @@ import type { Dispatcher, Pool } from 'undici';
 import { messageOf, Unavailable } from '../../base/index.ts';
 import { encodeJson } from '../../model/index.ts';
 import { addressText, type EngineAddress } from './address.ts';
-import { errorOfAnswer } from './answer-errors.ts';
 import { type ApiVersions, negotiate, versionText } from './api-version.ts';
+import { outageOf, withinDeadline } from './connection-errors.ts';
 import { parseExact } from './exact-json.ts';
-import { outageOf, withinDeadline } from './outage.ts';
+import { errorOfAnswer } from './response-errors.ts';
 import { type UpgradeReply, type UpgradeRequest, upgradeConnection } from './upgrade.ts';
 
 /** A local engine answers a connect at once; a remote one has this long. */

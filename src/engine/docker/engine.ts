@@ -11,6 +11,7 @@ import type {
 } from '../port/container.ts';
 import type { ContainerEndpoint, CreateOptions, Engine, EngineImage, PullOptions } from '../port/engine.ts';
 import { type EngineConnection, type EngineStream, pathPart } from './connection.ts';
+import { outageOf } from './connection-errors.ts';
 import { type Deadlines, defaultDeadlines } from './deadlines.ts';
 import { describeEngine, type EngineInfo } from './describe.ts';
 import { connectedTo, endpointConfig } from './endpoints.ts';
@@ -20,11 +21,10 @@ import { withDefaultTag } from './image-name.ts';
 import { jsonLines } from './json-lines.ts';
 import { ListInspector } from './list-inspector.ts';
 import type { ListedContainer } from './listed-container.ts';
+import { defaultProbing, type Probing, whileAlive } from './liveness.ts';
 import { framedRecords, terminalRecords } from './log-stream.ts';
-import { outageOf } from './outage.ts';
 import { pullProgress } from './pull.ts';
 import { unixSeconds } from './times.ts';
-import { defaultProbing, type Probing, whileAlive } from './while-alive.ts';
 
 /**
  * Containers that an engine starts best at once, for each of its cores. Measured on two cores with dockerd 20.10, 40 containers

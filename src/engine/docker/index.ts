@@ -16,6 +16,7 @@ export {
   type RawRequest,
   readWhole,
 } from './connection.ts';
+export { hangOf } from './connection-errors.ts';
 export { type Deadlines, defaultDeadlines } from './deadlines.ts';
 export { DockerEngine } from './engine.ts';
 export { parseExact } from './exact-json.ts';
@@ -28,6 +29,7 @@ export {
   refuseNewerFields,
 } from './field-versions.ts';
 export { jsonLines } from './json-lines.ts';
+export { defaultProbing, type Probing, whileAlive } from './liveness.ts';
 export {
   type EngineEndpoint,
   type EngineLink,
@@ -36,5 +38,3 @@ export {
   type NetworkDriver,
 } from './networks/driver.ts';
 export { DriverPlugin } from './networks/plugin.ts';
-export { hangOf } from './outage.ts';
-export { defaultProbing, type Probing, whileAlive } from './while-alive.ts';

@@ -1,12 +1,12 @@
 import type { Clock, Random } from '../../base/index.ts';
+import type { SelfRemovals } from './containers/auto-remove.ts';
 import type { Journal } from './containers/journal.ts';
-import type { SelfRemovals } from './containers/self-removal.ts';
 import type { ContainerTable } from './containers/table.ts';
 import type { EventHub } from './events/event-hub.ts';
-import type { HostFacts } from './host/facts.ts';
 import type { FileWorker } from './host/file-worker.ts';
+import type { HostFacts } from './host/host-info.ts';
 import type { Launcher } from './host/launcher.ts';
-import type { Gate } from './host/turn-queue.ts';
+import type { Gate } from './host/serial-queue.ts';
 import type { ImageSource } from './image-source.ts';
 import type { Cgroups } from './runtime/cgroups.ts';
 import type { ExitDirectory } from './runtime/exit-directory.ts';

@@ -1,5 +1,5 @@
 import type { NodeDescription } from '../../model/index.ts';
-import type { HostFacts } from './host/facts.ts';
+import type { HostFacts } from './host/host-info.ts';
 
 const NANO = 1_000_000_000;
 

@@ -23,7 +23,7 @@ import type { EngineFilters, LocalVolumes, VolumeMessage } from '../port/volumes
 import { exportFiles, readPath, statPath, writePath } from './archive/copy.ts';
 import type { Container } from './containers/container.ts';
 import { createContainer } from './containers/create.ts';
-import { noticeExit, sweep } from './containers/ending.ts';
+import { noticeExit, sweep } from './containers/exit.ts';
 import { inspectDocument } from './containers/inspect.ts';
 import { pauseContainer, unpauseContainer } from './containers/pause.ts';
 import { pruneContainers } from './containers/prune.ts';
@@ -40,7 +40,7 @@ import { describeNode } from './describe.ts';
 import { attachContainer, logSource, resizeContainer } from './exec/attach.ts';
 import { ExecTable } from './exec/exec-table.ts';
 import { HealthMonitor } from './health/prober.ts';
-import { type ShownHost, shownHost } from './host/shown.ts';
+import { type ShownHost, shownHost } from './host/api-info.ts';
 import type { ResolvedImage } from './image-source.ts';
 import { readLog } from './logs/reader.ts';
 import { type EmbeddedEngineOptions, makeContext, startsAtOnce } from './open-context.ts';

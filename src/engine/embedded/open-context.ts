@@ -1,15 +1,15 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock, Random } from '../../base/index.ts';
+import { SelfRemovals } from './containers/auto-remove.ts';
 import { Journal } from './containers/journal.ts';
-import { SelfRemovals } from './containers/self-removal.ts';
 import { ContainerTable } from './containers/table.ts';
 import type { EngineContext, EngineLog } from './context.ts';
 import { EventHub } from './events/event-hub.ts';
-import { type HostFacts, readHostFacts } from './host/facts.ts';
 import { FileWorker } from './host/file-worker.ts';
+import { type HostFacts, readHostFacts } from './host/host-info.ts';
 import { Launcher } from './host/launcher.ts';
-import { Gate } from './host/turn-queue.ts';
+import { Gate } from './host/serial-queue.ts';
 import type { ImageSource } from './image-source.ts';
 import { Cgroups } from './runtime/cgroups.ts';
 import { ExitDirectory } from './runtime/exit-directory.ts';

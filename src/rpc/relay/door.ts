@@ -1,6 +1,6 @@
 import { alone, type Clock, type Line, type Refusal, sentError } from '../../base/index.ts';
-import type { Link } from '../calls/link.ts';
-import type { Arrival } from '../peers/network.ts';
+import type { Link } from '../transport/link.ts';
+import type { Arrival } from '../transport/peers/network.ts';
 import { type FromDoor, type ToDoor, UNTOLD_BYTES } from './messages.ts';
 
 /** What may wait for the other thread, of one connection: then the network has to. */

@@ -1,5 +1,5 @@
 import type { SentError } from '../../base/index.ts';
-import type { Remote } from '../peers/network.ts';
+import type { Remote } from '../transport/peers/network.ts';
 
 /** What a thread that listens says of the connections that it passes on. Numbers name connections. */
 export type FromDoor =

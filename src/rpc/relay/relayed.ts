@@ -1,6 +1,6 @@
 import { alone, type Line, Refusal, receivedError } from '../../base/index.ts';
-import type { Link, LinkListener } from '../calls/link.ts';
-import type { Peers } from '../peers/peers.ts';
+import type { Link, LinkListener } from '../transport/link.ts';
+import type { Peers } from '../transport/peers/peers.ts';
 import { FairInbox } from './fair-inbox.ts';
 import { type FromDoor, type ToDoor, UNTOLD_BYTES } from './messages.ts';
 

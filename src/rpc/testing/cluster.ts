@@ -1,10 +1,10 @@
 import { type Clock, ManualClock, Refusal, SeededRandom } from '../../base/index.ts';
 import type { ClusterId, NodeId, NodeRole } from '../../model/index.ts';
-import type { Schedule } from '../memory.ts';
-import { MemoryNetwork } from '../peers/memory-network.ts';
-import type { Judge, ShownCertificate } from '../peers/network.ts';
-import { Peers, type PeersOptions } from '../peers/peers.ts';
-import type { RefusalEvent } from '../peers/refusal-log.ts';
+import type { Schedule } from '../transport/agent/memory-transport.ts';
+import { MemoryNetwork } from '../transport/peers/memory-network.ts';
+import type { Judge, ShownCertificate } from '../transport/peers/network.ts';
+import { Peers, type PeersOptions } from '../transport/peers/peers.ts';
+import type { RefusalEvent } from '../transport/peers/rejection-log.ts';
 
 /** Judges as a manager does whose store has these nodes. */
 export function judgeBy(roles: Readonly<Record<string, NodeRole>>): Judge {

@@ -1,6 +1,6 @@
 import type { NodeId } from '../../model/index.ts';
-import { opaque } from '../methods/codec.ts';
-import type { CallMethod, StreamMethod } from '../methods/method.ts';
+import { opaque } from '../protocol/codec.ts';
+import type { CallMethod, StreamMethod } from '../protocol/method.ts';
 
 /** Calls of bytes, for workers and managers. */
 export const echo: CallMethod<Uint8Array, Uint8Array> = {

@@ -1,4 +1,4 @@
-import type { Link, LinkListener } from '../calls/link.ts';
+import type { Link, LinkListener } from '../transport/link.ts';
 
 /** A link whose other end is the test. */
 export class TestLink implements Link {

@@ -3,10 +3,10 @@ import { clientOptions, serverOptions, shownByPeer } from '../../ca/index.ts';
 import { clusterWithRoot, type Member, member } from '../../ca/testing.ts';
 import { judgeByStore } from '../../daemon/swarm/node-judges.ts';
 import type { Node, NodeId, NodeRole } from '../../model/index.ts';
-import { Peers, type PeersOptions } from '../peers/peers.ts';
-import { type ListenOptions, listenTls, type TlsListener } from '../tls/listen.ts';
-import type { TlsMeans } from '../tls/means.ts';
-import { tlsNetwork } from '../tls/network.ts';
+import { Peers, type PeersOptions } from '../transport/peers/peers.ts';
+import type { TlsMeans } from '../transport/tls/credentials.ts';
+import { type ListenOptions, listenTls, type TlsListener } from '../transport/tls/listen.ts';
+import { tlsNetwork } from '../transport/tls/network.ts';
 import { basics, type Heard } from './cluster.ts';
 
 /** The id of the node that tests call by a letter. */

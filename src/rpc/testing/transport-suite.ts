@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { encodeAgentMessage, MAX_MESSAGE_BYTES } from '../codec.ts';
-import type { AgentMessage, ManagerMessage } from '../messages.ts';
-import type { AgentConnection, ManagerConnection, Transport } from '../transport.ts';
+import { encodeAgentMessage, MAX_MESSAGE_BYTES } from '../protocol/message-codec.ts';
+import type { AgentMessage, ManagerMessage } from '../protocol/messages.ts';
+import type { AgentConnection, ManagerConnection, Transport } from '../transport/agent/transport.ts';
 
 export interface TransportUnderTest {
   readonly transport: Transport;

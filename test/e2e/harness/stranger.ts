@@ -6,9 +6,9 @@ import { joinCluster } from '../../../src/daemon/swarm/join.ts';
 import { judgeByRoot } from '../../../src/daemon/swarm/node-judges.ts';
 import { systemClock, systemRandom, wallClock } from '../../../src/daemon/system.ts';
 import type { NodeId } from '../../../src/model/index.ts';
-import { joinTransport } from '../../../src/rpc/agents/transport.ts';
 import { Peers, tlsNetwork } from '../../../src/rpc/index.ts';
 import { type Identity, meansOf } from '../../../src/rpc/testing/tls-cluster.ts';
+import { joinTransport } from '../../../src/rpc/transport/agent/stream-transport.ts';
 
 /** Who stands at the door of a manager: another machine as far as its port can tell. */
 

@@ -5,7 +5,7 @@ import { afterAll, afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { FileWorker } from '../host/file-worker.ts';
 import { archiveOf, inPieces, type Member, member } from '../images/testing/archive.ts';
 import { goMode, parsePath } from './copy.ts';
-import { follow, holdRoot } from './held-directory.ts';
+import { follow, holdRoot } from './directory-handle.ts';
 import { unpack } from './unpack.ts';
 
 const files = new FileWorker();

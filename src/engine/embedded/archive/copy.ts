@@ -7,7 +7,7 @@ import type { PathStat, UnpackOptions } from '../../port/local.ts';
 import type { Container } from '../containers/container.ts';
 import type { EngineContext } from '../context.ts';
 import { decompress } from '../images/layers/decompress.ts';
-import { type Found, follow, inside } from './held-directory.ts';
+import { type Found, follow, inside } from './directory-handle.ts';
 import { pack, packAll } from './pack.ts';
 import { type ContainerRoot, OWN_FILES, openRoot } from './root.ts';
 import { unpack } from './unpack.ts';

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { type FileHandle, readdir } from 'node:fs/promises';
 import { Unavailable } from '../../../base/index.ts';
 import { TOOL_ENVIRONMENT } from '../host/command.ts';
-import { type Found, hold, inside, insideForOthers } from './held-directory.ts';
+import { type Found, hold, inside, insideForOthers } from './directory-handle.ts';
 
 /** tar's code for files that changed, went or could not be archived, as sockets can't, while it did all else. */
 const SOME_DIFFER = 1;

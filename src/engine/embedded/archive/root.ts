@@ -6,9 +6,9 @@ import { Refusal, Unavailable } from '../../../base/index.ts';
 import type { Container } from '../containers/container.ts';
 import type { EngineContext } from '../context.ts';
 import { runCommand, TOOL_ENVIRONMENT } from '../host/command.ts';
-import { isThere } from '../host/is-there.ts';
+import { isThere } from '../host/path-exists.ts';
 import { isAlive } from '../host/process.ts';
-import { holdRoot, inside, insideForOthers, statIn } from './held-directory.ts';
+import { holdRoot, inside, insideForOthers, statIn } from './directory-handle.ts';
 import { holdPath } from './unpack.ts';
 
 /** Mounts the root as a monitor does, where nobody else sees it, says so, and stays until its input ends: also with a daemon that is killed. */

@@ -6,7 +6,7 @@ import { runCommand } from '../host/command.ts';
 import type { FileWorker } from '../host/file-worker.ts';
 import type { TarHeader } from '../images/tar/header.ts';
 import { readTar, type TarEntry } from '../images/tar/reader.ts';
-import { follow, hold, holdAny, inside, insideForOthers, statIn } from './held-directory.ts';
+import { follow, hold, holdAny, inside, insideForOthers, statIn } from './directory-handle.ts';
 
 export interface UnpackChoice {
   /** Refuse to put a file in the place of a directory, or a directory in that of a file. */

@@ -1,6 +1,6 @@
 import type { Health } from '../health/health.ts';
-import { TurnQueue } from '../host/turn-queue.ts';
-import type { LogKeeper } from '../logs/keeper.ts';
+import { TurnQueue } from '../host/serial-queue.ts';
+import type { LogKeeper } from '../logs/rotator.ts';
 import type { Journal } from './journal.ts';
 import { Readers } from './readers.ts';
 import type { ContainerPhase, ContainerRecord, ExitedPhase } from './record.ts';

@@ -9,14 +9,14 @@ import type { ImageRunConfig, ResolvedImage } from '../image-source.ts';
 import { mergeEnvironment } from '../spec/environment.ts';
 import { logSettings } from '../spec/log-settings.ts';
 import { mountRequests, refuseForcedReadOnly } from '../spec/mounts.ts';
-import { refuseUnbuilt } from '../spec/refusals.ts';
 import { parseSignal } from '../spec/signals.ts';
+import { refuseUnbuilt } from '../spec/unsupported.ts';
 import { resolveUser } from '../spec/user.ts';
 import type { ResolvedMount } from '../volumes/resolved-mount.ts';
 import { imageAccounts } from './accounts.ts';
 import { bundleFileSteps } from './bundle-files.ts';
 import { Container } from './container.ts';
-import { resolveMounts } from './mounting.ts';
+import { resolveMounts } from './mounts.ts';
 import { type ContainerRecord, RECORD_VERSION } from './record.ts';
 import { requireName } from './rename.ts';
 

@@ -9,7 +9,7 @@ import { FileWorker } from '../host/file-worker.ts';
 import { ExitDirectory } from '../runtime/exit-directory.ts';
 import { Container } from './container.ts';
 import { createContainer } from './create.ts';
-import { noticeExit, sweep } from './ending.ts';
+import { noticeExit, sweep } from './exit.ts';
 import { Journal } from './journal.ts';
 import { pruneContainers } from './prune.ts';
 import type { ContainerPhase } from './record.ts';

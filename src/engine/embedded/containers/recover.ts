@@ -7,7 +7,7 @@ import { readHealth } from '../health/saved-health.ts';
 import { identify, isAlive, readIfThere } from '../host/process.ts';
 import { bundleFileSteps } from './bundle-files.ts';
 import { Container } from './container.ts';
-import { endAs, wasOomKilled } from './ending.ts';
+import { endAs, wasOomKilled } from './exit.ts';
 import type { ContainerRecord } from './record.ts';
 import { decideRecovery, type Findings } from './recovery.ts';
 import { cleanRun, keepLog, monitorPid } from './start.ts';

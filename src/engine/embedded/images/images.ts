@@ -8,7 +8,6 @@ import { DEFAULT_LAYER_LIMITS } from './layers/limits.ts';
 import { type DistributionInspect, inspectDistribution } from './operations/distribution.ts';
 import { type Filters, listImages, prunable } from './operations/filters.ts';
 import { findImage, nameKey, namesOf, requireImage, requireImages, withNamedImage } from './operations/find.ts';
-import { Holds } from './operations/holds.ts';
 import { importImage } from './operations/import.ts';
 import { loadImages } from './operations/load.ts';
 import { answerLogin, type LoginAnswer } from './operations/login.ts';
@@ -21,6 +20,7 @@ import {
   inspectionOf,
 } from './operations/present.ts';
 import { Puller } from './operations/pull.ts';
+import { Holds } from './operations/references.ts';
 import { type Removal, type Removed, removeImage } from './operations/remove.ts';
 import { saveImages } from './operations/save.ts';
 import { type ImageUsage, sharedSizes } from './operations/usage.ts';

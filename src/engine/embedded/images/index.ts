@@ -16,9 +16,9 @@ export type { DistributionInspect } from './operations/distribution.ts';
 export type { Filters } from './operations/filters.ts';
 export type { LoadProgress } from './operations/load.ts';
 export type { LoginAnswer } from './operations/login.ts';
-export { onlyImage } from './operations/only-image.ts';
 export type { HistoryItem, ImageInspect, ImageSummary } from './operations/present.ts';
 export type { Removal } from './operations/remove.ts';
+export { onlyImage } from './operations/verify-archive.ts';
 export type { ImageEvent, ImagesOptions, ImportOptions, LoadOptions } from './options.ts';
 export { packImages } from './pack/pack.ts';
 export {

@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { LogKeeper } from './keeper.ts';
 import { logEnd } from './position.ts';
 import { readLog, readOutput } from './reader.ts';
+import { LogKeeper } from './rotator.ts';
 
 let directory: string;
 beforeEach(() => {

@@ -1,6 +1,6 @@
 import { Refusal } from '../../../base/index.ts';
 import type { ContainerCreate } from '../../port/container.ts';
-import type { HostFacts } from '../host/facts.ts';
+import type { HostFacts } from '../host/host-info.ts';
 import type { ContainerPlan } from '../spec/build.ts';
 import { resolveCapabilities } from './capabilities.ts';
 import { parseSecurityOptions } from './options.ts';

@@ -8,11 +8,11 @@ import { logSettings } from './log-settings.ts';
 import { hasRecursiveReadOnly, mountRequests, refuseForcedReadOnly } from './mounts.ts';
 import { networkFiles } from './network-files.ts';
 import { encodeOci } from './oci.ts';
-import { refuseUnbuilt } from './refusals.ts';
 import { resolveResources } from './resources.ts';
 import { parseSignal } from './signals.ts';
 import { resolveSysctls } from './sysctls.ts';
 import { parseTimeNs } from './time.ts';
+import { refuseUnbuilt } from './unsupported.ts';
 import { resolveUser } from './user.ts';
 
 const plan: ContainerPlan = {

@@ -1,6 +1,6 @@
 import { Refusal } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
-import { damagedRecord, isObject, parseRecord } from '../host/record-text.ts';
+import { damagedRecord, isObject, parseRecord } from '../host/parse-record.ts';
 
 /** Format of `volume.json`. Readers take this version; the first release has no other. */
 export const VOLUME_VERSION = 1;

@@ -6,7 +6,7 @@ import { type ContainerId, timestamp } from '../../../model/index.ts';
 import { replaceFile, syncDirectory } from '../../../os/index.ts';
 import { runCommand } from '../host/command.ts';
 import { readIfThere } from '../host/process.ts';
-import { TurnQueue } from '../host/turn-queue.ts';
+import { TurnQueue } from '../host/serial-queue.ts';
 import { copyFailure } from './copy-failure.ts';
 import { decodeVolumeRecord, isMounted, VOLUME_VERSION, type VolumeRecord } from './volume-record.ts';
 

@@ -1,7 +1,7 @@
 import { messageOf, Refusal } from '../../../../base/index.ts';
 import type { RunConfig } from '../documents/image-config.ts';
 import { parseHealthcheck } from './healthcheck.ts';
-import { expand, splitWords, type Variables } from './words.ts';
+import { expand, splitWords, type Variables } from './shell-words.ts';
 
 /** A port published by EXPOSE: one, or a range of at most the ports that there are. */
 const PORT = /^(\d{1,5})(?:-(\d{1,5}))?(?:\/(tcp|udp|sctp))?$/i;

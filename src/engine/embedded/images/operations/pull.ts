@@ -11,7 +11,7 @@ import type { RegistrySettings } from '../registry/settings.ts';
 import type { HttpTransport } from '../registry/transport.ts';
 import type { Content } from '../store/content.ts';
 import type { Lease } from '../store/lease.ts';
-import { SharedWork } from '../store/shared-work.ts';
+import { SharedWork } from '../store/single-flight.ts';
 import { nameKey, withNamedImage } from './find.ts';
 import { LayerProgress, type Report } from './progress.ts';
 

@@ -7,7 +7,7 @@ import { DEFAULT_LAYER_LIMITS } from '../layers/limits.ts';
 import { Content } from '../store/content.ts';
 import { archiveOf, member, savedByDocker } from '../testing/archive.ts';
 import { never, once, type TestStore, testStore } from '../testing/store.ts';
-import { Holds } from './holds.ts';
+import { Holds } from './references.ts';
 import { removeImage } from './remove.ts';
 
 const quiet = { info: () => undefined, warn: () => undefined };

@@ -4,7 +4,7 @@ import { canonicalName, familiarName, parseReference, type Reference, repository
 import type { Content } from '../store/content.ts';
 import type { StoreState } from '../store/metadata.ts';
 import { type Found, nameKey, namesOf, requireImage } from './find.ts';
-import type { Holds } from './holds.ts';
+import type { Holds } from './references.ts';
 
 /** One line of the answer to `DELETE /images/{name}`. */
 export type Removal = { readonly Untagged: string } | { readonly Deleted: string };

@@ -12,8 +12,8 @@ import {
 import { DEFAULT_TAG, type Reference } from '../reference.ts';
 import type { BlobStore } from '../store/blobs.ts';
 import { explainDiskFull } from '../store/files.ts';
-import { errorOf } from './answers.ts';
 import type { Credentials } from './credentials.ts';
+import { errorOf } from './response-errors.ts';
 import { RegistrySession } from './session.ts';
 import { endpointsOf, type RegistrySettings } from './settings.ts';
 import { boundedBody, type HttpAnswer, type HttpTransport, reasonOf, shownUrl } from './transport.ts';

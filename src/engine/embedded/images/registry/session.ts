@@ -1,8 +1,8 @@
 import type { Clock, Instant } from '../../../../base/index.ts';
 import type { Reference } from '../reference.ts';
-import { errorOfTokenRefusal } from './answers.ts';
 import { type Challenge, parseChallenge } from './challenge.ts';
 import { basicAuthorization, type Credentials, isAnonymous } from './credentials.ts';
+import { errorOfTokenRefusal } from './response-errors.ts';
 import type { Endpoint } from './settings.ts';
 import { fetchToken } from './token.ts';
 import { discard, type HttpAnswer, type HttpRequest, type HttpTransport } from './transport.ts';

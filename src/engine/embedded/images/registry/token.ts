@@ -1,8 +1,8 @@
 import { Unavailable } from '../../../../base/index.ts';
 import { JsonFields } from '../documents/json.ts';
-import { type RegistryWords, wordsOf } from './answers.ts';
 import type { Challenge } from './challenge.ts';
 import { basicAuthorization, type Credentials } from './credentials.ts';
+import { type RegistryWords, wordsOf } from './response-errors.ts';
 import type { Endpoint } from './settings.ts';
 import { type HttpRequest, type HttpTransport, shownUrl, smallBody } from './transport.ts';
 

@@ -8,10 +8,10 @@ import type { LayerLimits } from '../layers/limits.ts';
 import { type UnpackedLayer, unpackLayer } from '../layers/unpack.ts';
 import { BlobStore } from './blobs.ts';
 import { emptyDirectory, explainDiskFull, syncFilesystem } from './files.ts';
+import { alone, type Turns, turnsIn } from './keyed-lock.ts';
 import { Lease, Pins } from './lease.ts';
 import { type LayerRecord, Metadata, type StoreState } from './metadata.ts';
-import { SharedWork } from './shared-work.ts';
-import { alone, type Turns, turnsIn } from './turns.ts';
+import { SharedWork } from './single-flight.ts';
 
 /** Events with fields, as the daemon's log takes them. */
 export interface ImageLog {

@@ -6,7 +6,7 @@ import { replaceFile } from '../../../../os/index.ts';
 import { type Digest, isDigest } from '../digest.ts';
 import type { Compression } from '../layers/decompress.ts';
 import { explainDiskFull } from './files.ts';
-import { alone, type Turns } from './turns.ts';
+import { alone, type Turns } from './keyed-lock.ts';
 
 /** Written first in the file; a reader takes this version only, as there was none before. */
 const FORMAT_VERSION = 1;

@@ -1,0 +1,65 @@
+import { messageOf } from '../../base/index.ts';
+import { nextBackoffMs, pause, withDeadline } from '../deadline.ts';
+import { RPC_TIMEOUT_MS, Session, type SessionEnd, type SessionOptions } from './session.ts';
+
+/** Reference 8.1: the first pause before a new session and the longest; the actual one is uniformly random below. */
+const FIRST_BACKOFF_MS = 100;
+const LONGEST_BACKOFF_MS = 8000;
+
+/** Keeps a session with some manager: opens it, beats, takes assignments, sends statuses, and opens the next when it ends. */
+export class Sessions {
+  readonly #options: SessionOptions;
+  #current: Session | undefined;
+  #problem: string | undefined = 'none was opened yet';
+
+  constructor(options: SessionOptions) {
+    this.#options = options;
+  }
+
+  /** Why there is no session, in the words of whoever ended or refused the last; `undefined` while there is one. */
+  get problem(): string | undefined {
+    return this.#problem;
+  }
+
+  /** Runs until `signal` aborts or the node is removed. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { clock, log, random, onLost, onRemoved } = this.#options;
+    let backoffMs = 0;
+    while (!signal.aborted) {
+      const end = await this.#one(signal, () => {
+        backoffMs = 0;
+        this.#problem = undefined;
+      });
+      this.#problem = end.reason;
+      if (signal.aborted) return;
+      log.info({ reason: end.reason }, 'session ended');
+      if (end.wasOpen) onLost(end.reason);
+      if (end.removed) {
+        onRemoved(end.reason);
+        return;
+      }
+      backoffMs = nextBackoffMs(backoffMs, FIRST_BACKOFF_MS, LONGEST_BACKOFF_MS);
+      await pause(clock, 1 + random.below(backoffMs), signal);
+    }
+  }
+
+  /** The node is not what it was: its manager is to know now. */
+  checkDescription(): void {
+    this.#current?.checkDescription();
+  }
+
+  async #one(signal: AbortSignal, onOpened: () => void): Promise<SessionEnd> {
+    const { clock, describe, transport } = this.#options;
+    const limit = { what: 'connecting to a manager', timeoutMs: RPC_TIMEOUT_MS, signal };
+    try {
+      const description = await describe(signal);
+      const connection = await withDeadline(clock, limit, (inner) => transport.connect(inner));
+      this.#current = new Session(this.#options, connection, onOpened);
+      return await this.#current.run(description, signal);
+    } catch (error) {
+      return { reason: messageOf(error), removed: false, wasOpen: false };
+    } finally {
+      this.#current = undefined;
+    }
+  }
+}

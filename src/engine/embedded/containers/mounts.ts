@@ -1,0 +1,64 @@
+import { mkdir } from 'node:fs/promises';
+import { Refusal } from '../../../base/index.ts';
+import type { ContainerId } from '../../../model/index.ts';
+import type { EngineContext } from '../context.ts';
+import { isThere } from '../host/path-exists.ts';
+import { lookUp } from '../rootfs/union.ts';
+import type { MountRequest } from '../spec/mounts.ts';
+import type { ResolvedMount } from '../volumes/resolved-mount.ts';
+import { socketFor } from './api-socket.ts';
+
+export interface MountPlace {
+  readonly container: ContainerId;
+  readonly bundle: string;
+  readonly layers: readonly string[];
+}
+
+async function resolveVolume(
+  context: EngineContext,
+  request: MountRequest & { readonly kind: 'volume' },
+  place: MountPlace,
+): Promise<ResolvedMount> {
+  const { container, bundle, layers } = place;
+  const { volumes } = context;
+  const { name: volumeName, path: source } = await volumes.claim(request, container);
+  const content = request.copy ? await lookUp(layers, request.target) : undefined;
+  if (content?.kind === 'directory')
+    await volumes.fill(volumeName, container, { bundle, layerCount: layers.length, path: content.path });
+  return {
+    kind: 'volume',
+    source,
+    target: request.target,
+    readOnly: request.readOnly,
+    shallowReadOnly: false,
+    recursive: true,
+    propagation: 'rprivate',
+    volumeName,
+  };
+}
+
+/** Finds or makes what a container mounts, adding each to `resolved` at once so that a failure can be undone. Volumes are filled one after the other: they share the bundle's mount point. */
+export async function resolveMounts(
+  context: EngineContext,
+  requests: readonly MountRequest[],
+  place: MountPlace,
+  resolved: ResolvedMount[],
+): Promise<void> {
+  for (const request of requests) {
+    if (request.kind === 'volume') resolved.push(await resolveVolume(context, request, place));
+    else if (request.kind === 'tmpfs') resolved.push(request);
+    else {
+      const source = await socketFor(request.source, context.apiSocket);
+      if (!(await isThere(source))) {
+        if (!request.createSource)
+          throw new Refusal('container-mount-invalid', {
+            type: 'bind',
+            why: `bind source path does not exist: ${source}`,
+          });
+        await mkdir(source, { recursive: true });
+      }
+      const { createSource: _made, ...mount } = request;
+      resolved.push({ ...mount, source });
+    }
+  }
+}

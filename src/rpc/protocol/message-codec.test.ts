@@ -1,0 +1,311 @@
+import { isDeepStrictEqual } from 'node:util';
+import fc from 'fast-check';
+import { Packr, pack } from 'msgpackr';
+import { describe, expect, test } from 'vitest';
+import { Refusal } from '../../base/index.ts';
+import type { NetworkId, NodeId, ServiceId, TaskId } from '../../model/index.ts';
+import {
+  decodeAgentMessage,
+  decodeManagerMessage,
+  encodeAgentMessage,
+  encodeManagerMessage,
+  MAX_DESCRIPTION_BYTES,
+  MAX_MESSAGE_BYTES,
+} from './message-codec.ts';
+import type { AgentMessage, ManagerMessage } from './messages.ts';
+
+const fence = { epoch: 1, term: 2, index: 3 };
+
+const agentMessages: readonly AgentMessage[] = [
+  { kind: 'askTrust', version: 1 },
+  {
+    kind: 'join',
+    version: 1,
+    token: 't',
+    request: 'pem',
+    availability: 'pause',
+    description: { Hostname: 'h' },
+    address: '192.0.2.7',
+  },
+  {
+    kind: 'logs',
+    sessionId: 's',
+    stream: 1,
+    records: [{ stream: 'stderr', at: '2026-01-02T03:04:05.000000006Z', bytes: Buffer.of(0, 255) }],
+  },
+  { kind: 'logsEnded', sessionId: 's', stream: 1, error: 'gone' },
+  {
+    kind: 'openSession',
+    version: 1,
+    nodeId: 'node1' as NodeId,
+    description: { Hostname: 'h', Resources: { NanoCPUs: 9_007_199_254_740_993n, MemoryBytes: 4096 } },
+    bootId: 'b',
+    address: '192.0.2.7',
+    holds: fence,
+  },
+  { kind: 'heartbeat', sessionId: 's' },
+  { kind: 'stopping', sessionId: 's' },
+  { kind: 'description', sessionId: 's', description: {} },
+  { kind: 'applied', sessionId: 's', fence },
+  { kind: 'needComplete', sessionId: 's', request: 1 },
+  {
+    kind: 'statuses',
+    sessionId: 's',
+    batch: 1,
+    statuses: [
+      { taskId: 't' as TaskId, status: { Timestamp: '2026-01-02T03:04:05Z', State: 'running', Message: 'started' } },
+    ],
+  },
+];
+
+const net = 'net' as NetworkId;
+const managers = [{ nodeId: 'node1' as NodeId, address: '192.0.2.1:2377' }];
+
+const managerMessages: readonly ManagerMessage[] = [
+  { kind: 'trust', version: 1, rootCertificate: 'pem' },
+  {
+    kind: 'joined',
+    nodeId: 'node2' as NodeId,
+    address: '192.0.2.2',
+    certificate: 'pem',
+    rootCertificates: ['pem'],
+    managers,
+  },
+  { kind: 'joinRefused', why: 'token', text: 'no' },
+  { kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs: 5000 },
+  { kind: 'session', version: 1, sessionId: 's', heartbeatPeriodMs: 5000, managers, role: 'worker' },
+  { kind: 'cluster', managers, role: 'manager' },
+  { kind: 'cluster', managers, role: 'worker', trust: { rootCertificates: ['pem'], wantedIssuer: 'key' } },
+  { kind: 'cluster', managers, role: 'worker', level: { featureLevel: 2, featureVersion: '0.2.0' } },
+  { kind: 'sessionEnded', reason: 'node was removed', removed: true, fence },
+  {
+    kind: 'openLogs',
+    stream: 1,
+    taskId: 't' as TaskId,
+    options: { stdout: true, stderr: false, follow: true, since: '1.5', tail: 0 },
+    batches: 2,
+  },
+  { kind: 'moreLogs', stream: 1, batches: 1 },
+  { kind: 'closeLogs', stream: 1 },
+  { kind: 'heartbeatAck', heartbeatPeriodMs: 5000 },
+  {
+    kind: 'assignments',
+    assignments: {
+      kind: 'complete',
+      fence,
+      set: 1,
+      part: { number: 2, isLast: false },
+      tasks: [],
+      removedTasks: [],
+      templates: [],
+      removedTemplates: [],
+    },
+  },
+  { kind: 'statusesAck', batch: 7 },
+  { kind: 'sessionEnded', reason: 'node was removed', removed: true },
+  {
+    kind: 'assignments',
+    assignments: {
+      kind: 'incremental',
+      fence,
+      appliesTo: fence,
+      tasks: [
+        {
+          ID: 't' as TaskId,
+          ServiceID: 'svc' as ServiceId,
+          Slot: 1,
+          NodeID: 'node1' as NodeId,
+          SpecVersion: 9,
+          DesiredState: 'running',
+          Status: { Timestamp: '2026-01-02T03:04:05Z', State: 'assigned', Message: 'm' },
+        },
+      ],
+      removedTasks: ['gone' as TaskId],
+      templates: [
+        {
+          ServiceID: 'svc' as ServiceId,
+          SpecVersion: 9,
+          ServiceName: 'web',
+          Spec: { ContainerSpec: { Image: 'busybox', StopGracePeriod: 2n ** 62n } },
+          Internal: { Revision: 4 },
+        },
+      ],
+      removedTemplates: ['svc.8'],
+      facts: [
+        {
+          Kind: 'network',
+          Name: 'ingress',
+          Network: net,
+          VxlanID: 4097,
+          DataPathPort: 4789,
+          Subnets: ['10.0.1.0/24'],
+          MTU: 1400,
+          DataPathMTU: 1500,
+          Internal: false,
+          Ingress: true,
+        },
+        { Kind: 'node', Network: net, ID: 'node1' as NodeId, Addresses: ['10.0.1.2/24'], DataPathAddr: '192.0.2.1' },
+        {
+          Kind: 'task',
+          Network: net,
+          ID: 't' as TaskId,
+          NodeID: 'node1' as NodeId,
+          ServiceID: 'svc' as ServiceId,
+          Addresses: ['10.0.1.3/24', 'fd00::3/64'],
+          Interface: 0,
+          Slot: 1,
+          IsServing: true,
+          NameServers: ['192.0.2.53'],
+        },
+        {
+          Kind: 'service',
+          Network: net,
+          ID: 'svc' as ServiceId,
+          Names: ['web', 'www'],
+          VirtualIPs: ['10.0.1.4/24'],
+          Balance: 'source',
+          Ports: [{ Protocol: 'tcp', PublishedPort: 8080, TargetPort: 80, Mode: 'keep' }],
+        },
+      ],
+      removedFacts: ['net task t2'],
+    },
+  },
+];
+
+describe('what is sent comes back', () => {
+  test.each(agentMessages)('agent: $kind', (message) => {
+    expect(decodeAgentMessage(encodeAgentMessage(message))).toStrictEqual(message);
+  });
+  test.each(managerMessages)('manager: $kind', (message) => {
+    expect(decodeManagerMessage(encodeManagerMessage(message))).toStrictEqual(message);
+  });
+  test('bytes inside domain data stay bytes', () => {
+    const description = { Hostname: 'h', extra: Uint8Array.of(1, 2, 3) };
+    const message = decodeAgentMessage(encodeAgentMessage({ kind: 'description', sessionId: 's', description }));
+    expect(message.kind === 'description' && Array.from((message.description as typeof description).extra)).toEqual([
+      1, 2, 3,
+    ]);
+  });
+  test('any plain specification survives to the digit', () => {
+    const leaf = fc.oneof(fc.string(), fc.boolean(), fc.integer(), fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n));
+    const name = fc.string({ minLength: 1 }).filter((text) => text !== '__proto__');
+    fc.assert(
+      fc.property(
+        fc.dictionary(name, fc.oneof(leaf, fc.array(leaf, { maxLength: 4 })), { noNullPrototype: true }),
+        (data) => {
+          const message: AgentMessage = { kind: 'description', sessionId: 's', description: data as object };
+          // The test runner's own equality takes a field named `constructor` for the object's type.
+          expect(isDeepStrictEqual(decodeAgentMessage(encodeAgentMessage(message)), message)).toBe(true);
+        },
+      ),
+      { numRuns: 200 },
+    );
+  });
+});
+
+describe('what does not belong is refused', () => {
+  const coded = (version: number, value: unknown) => Uint8Array.from([version, ...pack(value)]);
+  const codeOf = (bytes: Uint8Array) => {
+    try {
+      decodeAgentMessage(bytes);
+    } catch (error) {
+      return error instanceof Refusal ? error.code : error;
+    }
+    return 'accepted';
+  };
+  test.each([
+    ['no bytes', new Uint8Array(0), 'message-version'],
+    ['another version', coded(2, { kind: 'heartbeat', sessionId: 's' }), 'message-version'],
+    ['an unknown kind', coded(1, { kind: 'explode' }), 'message-kind'],
+    ["a kind of Object's prototype", coded(1, { kind: 'constructor' }), 'message-kind'],
+    ['a message of the other direction', encodeManagerMessage({ kind: 'statusesAck', batch: 1 }), 'message-kind'],
+    ['no object', coded(1, [1]), 'message-malformed'],
+    ['a missing field', coded(1, { kind: 'heartbeat' }), 'message-malformed'],
+    ['a field of another type', coded(1, { kind: 'heartbeat', sessionId: 5 }), 'message-malformed'],
+    [
+      'a live object inside data',
+      coded(1, { kind: 'description', sessionId: 's', description: { a: new Date(0) } }),
+      'message-malformed',
+    ],
+    ['too many bytes', new Uint8Array(MAX_MESSAGE_BYTES + 1), 'message-too-large'],
+  ])('%s', (_name, bytes, code) => {
+    expect(codeOf(bytes)).toBe(code);
+  });
+  const opening = { kind: 'openSession', version: 1, nodeId: 'n', bootId: 'b' };
+  test.each([
+    ['a name that is no text', { Hostname: 5 }],
+    ['a platform that is nothing', { Platform: null }],
+    ['resources that are no numbers', { Resources: { NanoCPUs: '1', MemoryBytes: [] } }],
+    ['generic resources of no form', { Resources: { GenericResources: [null] } }],
+    ['labels that are no texts', { Engine: { Labels: { zone: { a: 1 } } } }],
+    ['addresses that are none', { Internal: { Ranges: [{ Prefix: 'x', Kind: 'route', Interface: 'eth0' }] } }],
+    ['a key that is a command', { Internal: { TunnelKeys: [{ Slot: 0, PublicKey: `${'a'.repeat(42)}; reboot` }] } }],
+    ['an internal part that is none', { Internal: 'x' }],
+  ])('a description with %s: it would end every manager that applies it', (_name, description) => {
+    expect(codeOf(coded(1, { ...opening, description }))).toBe('message-malformed');
+  });
+  test.each([
+    ['a time that is none', { Timestamp: 'yesterday' }],
+    ['an endless error', { Err: 'x'.repeat(20_000) }],
+    ['ports of no form', { PortStatus: { Ports: [{ TargetPort: 'x' }] } }],
+  ])('a status with %s: clients could not read the task any more', (_name, changed) => {
+    const status = { Timestamp: '2026-01-02T03:04:05Z', State: 'running', Message: 'started', ...changed };
+    const message = { kind: 'statuses', sessionId: 's', batch: 1, statuses: [{ taskId: 't', status }] };
+    expect(codeOf(coded(1, message))).toBe('message-malformed');
+  });
+  test.each(['address', 'listenProblem'])('a join with an endless %s: the answer repeats it', (field) => {
+    const join = { kind: 'join', version: 1, token: 't', request: 'pem', availability: 'pause', description: {} };
+    expect(codeOf(coded(1, { ...join, [field]: 'x'.repeat(20_000) }))).toBe('message-malformed');
+  });
+  test('a description that fits no entry of the log', () => {
+    const description = { Hostname: 'x'.repeat(MAX_DESCRIPTION_BYTES) };
+    expect(codeOf(coded(1, { ...opening, description }))).toBe('message-too-large');
+  });
+  test('data that nests without end', () => {
+    let deep: unknown = {};
+    for (let level = 0; level < 60; level++) deep = { deep };
+    expect(codeOf(coded(1, { kind: 'description', sessionId: 's', description: deep }))).toBe('message-malformed');
+  });
+  test('data that names the same value twice: forty levels of it would take for ever to look at', () => {
+    const shared = [1];
+    const description = { a: [shared, shared] };
+    const value = { kind: 'description', sessionId: 's', description };
+    const bytes = new Packr({ useRecords: false, structuredClone: true }).pack(value);
+    expect(codeOf(Uint8Array.from([1, ...bytes]))).toBe('message-malformed');
+  });
+  test('definitions of records: a function would be compiled for each', () => {
+    const value = { kind: 'heartbeat', sessionId: 's' };
+    const bytes = new Packr({ useRecords: true }).pack(value);
+    expect(codeOf(Uint8Array.from([1, ...bytes]))).toBe('message-malformed');
+  });
+  test('a number that the store can not write', () => {
+    const packer = new Packr({ useRecords: false, useBigIntExtension: true });
+    const description = { Hostname: 'h', more: 2n ** 64n };
+    const bytes = packer.pack({ kind: 'description', sessionId: 's', description });
+    expect(codeOf(Uint8Array.from([1, ...bytes]))).toBe('message-malformed');
+  });
+  test('a sender learns that its message is too large', () => {
+    const description = { Hostname: 'x'.repeat(MAX_MESSAGE_BYTES) };
+    expect(() => encodeAgentMessage({ kind: 'description', sessionId: 's', description })).toThrow(/split it/);
+  });
+  test('random and damaged bytes are refused with a code, never with anything else', () => {
+    const whole = agentMessages.map(encodeAgentMessage);
+    const damaged = fc
+      .tuple(
+        fc.integer({ min: 0, max: whole.length - 1 }),
+        fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 6 }),
+      )
+      .map(([which, hits]) => {
+        const bytes = Uint8Array.from(whole[which] ?? []);
+        for (const [at, value] of hits) bytes[at % bytes.length] = value;
+        return bytes;
+      });
+    const random = fc.uint8Array({ maxLength: 200 }).map((bytes) => Uint8Array.from([1, ...bytes]));
+    fc.assert(
+      fc.property(fc.oneof(damaged, random), (bytes) => {
+        expect(['accepted', 'message-version', 'message-kind', 'message-malformed']).toContain(codeOf(bytes));
+      }),
+      { numRuns: 2000 },
+    );
+  });
+});

@@ -1,0 +1,23 @@
+import { SeededRandom } from '../../../base/index.ts';
+import { idOf, tlsCluster } from '../../testing/tls-cluster.ts';
+import { testTransport } from '../../testing/transport-suite.ts';
+import { memoryTransport } from './memory-transport.ts';
+import { agentTransport, serveAgentStreams } from './stream-transport.ts';
+
+testTransport('memory', async (accept) => ({
+  transport: memoryTransport(accept),
+  nowhere: memoryTransport(() => {
+    throw new Error('nobody is here');
+  }),
+  close: async () => undefined,
+}));
+
+testTransport('TLS', async (accept) => {
+  const { node, listen, clock, close } = await tlsCluster({ m: 'manager', w: 'worker' });
+  const manager = node('m');
+  await listen('m', manager);
+  serveAgentStreams(manager, clock, accept);
+  const peers = node('w');
+  const to = (name: string) => agentTransport({ peers, clock, random: new SeededRandom(1), manager: () => idOf(name) });
+  return { transport: to('m'), nowhere: to('gone'), close };
+});

@@ -1,0 +1,33 @@
+import { type Clock, messageOf, Unavailable } from '../../../base/index.ts';
+
+export interface Patience {
+  readonly clock: Clock;
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal | undefined;
+  /** What is waited for, for the error. */
+  readonly what: string;
+}
+
+/** What `promise` settles with, unless the deadline passes or the caller gives up before; the promise itself goes on for others. */
+export function until<T>(promise: Promise<T>, { clock, timeoutMs, signal, what }: Patience): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const onAbort = (): void => {
+      const cause = signal?.reason;
+      end(() => reject(new Unavailable('call-cancelled', { method: what, reason: messageOf(cause), cause })));
+    };
+    const cancel = clock.after(timeoutMs, () =>
+      end(() => reject(new Unavailable('deadline-passed', { what, timeoutMs }))),
+    );
+    const end = (settle: () => void): void => {
+      cancel();
+      signal?.removeEventListener('abort', onAbort);
+      settle();
+    };
+    promise.then(
+      (value) => end(() => resolve(value)),
+      (error) => end(() => reject(error)),
+    );
+    if (signal?.aborted) onAbort();
+    else signal?.addEventListener('abort', onAbort, { once: true });
+  });
+}
