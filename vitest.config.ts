@@ -13,7 +13,7 @@ const shared = {
 } as const;
 
 /** Has the clock of its thread for itself: what a test of others left to run there would ask for the real one. */
-const simulator = 'src/sim/**/*.test.ts';
+const simulator = 'test/sim/**/*.test.ts';
 
 export default defineConfig({
   test: {
@@ -30,7 +30,6 @@ export default defineConfig({
           ...shared,
           name: 'unit',
           include: ['{src,bench,tools}/**/*.test.ts', 'test/{tidy,conformance}/**/*.test.ts'],
-          exclude: ['**/*.e2e.test.ts', simulator],
         },
       },
       { test: { ...shared, name: 'simulator', include: [simulator] } },

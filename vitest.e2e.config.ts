@@ -1,20 +1,20 @@
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
-import { LONG } from './test/e2e/harness/long.ts';
+import { LONG } from './test/support/long.ts';
 
 /** What takes minutes begins first, so that the end is not one worker's alone. */
 const FIRST = [
-  'kill.test.ts',
-  'talks-updates.test.ts',
-  'cli-walk.e2e.test.ts',
-  'chaos.test.ts',
-  'first-light.test.ts',
-  'embedded-recovery.test.ts',
+  'daemon-kill.test.ts',
+  'demo-updates.test.ts',
+  'cli-walk.test.ts',
+  'manager-faults.test.ts',
+  'lifecycle.test.ts',
+  'recovery.test.ts',
   'health.test.ts',
-  'talks-c-scheduling.test.ts',
-  'talks-b-cluster.test.ts',
+  'demo-scheduling.test.ts',
+  'demo-cluster.test.ts',
   'lab.test.ts',
-  'talks-a-discovery.test.ts',
+  'demo-discovery.test.ts',
   'slow-link.test.ts',
 ];
 
@@ -22,8 +22,8 @@ const FIRST = [
  * Played before the others, with the processors to itself. It gives a roll-back of three tasks 7 s besides its monitor period: dockerd needs 2 of
  * them, and all beside a cluster of busy daemons.
  */
-const ALONE = 'test/conformance/recorded.daemon.e2e.test.ts';
-const ALL = ['test/e2e/**/*.test.ts', 'test/conformance/**/*.e2e.test.ts'];
+const ALONE = 'test/e2e/conformance/recorded-responses.test.ts';
+const ALL = ['test/e2e/**/*.test.ts'];
 
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {

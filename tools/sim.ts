@@ -9,7 +9,7 @@ const outdir = mkdtempSync(join(tmpdir(), 'ruche-sim-'));
 process.once('exit', () => rmSync(outdir, { recursive: true }));
 await build({
   absWorkingDir: join(import.meta.dirname, '..'),
-  entryPoints: { main: 'src/sim/cli/main.ts', player: 'src/sim/crew/player.ts' },
+  entryPoints: { main: 'test/sim/cli/main.ts', worker: 'test/sim/pool/worker.ts' },
   outdir,
   outExtension: { '.js': '.mjs' },
   bundle: true,

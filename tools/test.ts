@@ -4,7 +4,7 @@ import { chmodSync, existsSync, mkdirSync, mkdtempSync, openSync, readdirSync, r
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { FULL_SIZE, LONG } from '../test/e2e/harness/long.ts';
+import { FULL_SIZE, LONG } from '../test/support/long.ts';
 import { oursInKernel } from './ours-in-kernel.ts';
 import { REPORT_FILE, type TestReport } from './test-report.ts';
 

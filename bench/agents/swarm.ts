@@ -7,7 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { assert } from '../../src/base/index.ts';
 import { launchManagers, type Managers } from '../managers/launch.ts';
 import { kill, processorMs } from '../managers/processes.ts';
-import type { CrowdStart, FromCrowd } from './crowd.ts';
+import type { CrowdStart, FromCrowd } from './fake-agents.ts';
 import type { Order, Report } from './manager.ts';
 
 /** Processes that play agents. */
@@ -53,7 +53,7 @@ export class Swarm {
     await Promise.all(processes.map((manager) => once(manager, 'message', { signal: this.#signal })));
     const count = Math.ceil(agents / CROWDS);
     for (let first = 0; first < agents; first += count) {
-      const crowd = fork(join(import.meta.dirname, 'crowd.ts'), { detached: true });
+      const crowd = fork(join(import.meta.dirname, 'fake-agents.ts'), { detached: true });
       this.#crowds.push(crowd);
       const size = Math.min(count, agents - first);
       crowd.send({ cluster, managers: addresses, count: size } satisfies CrowdStart);

@@ -1,10 +1,10 @@
 import type { ChildProcess } from 'node:child_process';
-import { ByHand } from '../dataplane/by-hand.ts';
+import { ByHand } from '../dataplane/baseline.ts';
 import { BusyNode } from '../dataplane/change.ts';
 import { type Load, latency, requests, reusePorts, serve, throughput, untilServed } from '../dataplane/load.ts';
-import { type FirstAnswers, Newcomer } from '../dataplane/newcomer.ts';
+import { type FirstAnswers, Newcomer } from '../dataplane/new-node.ts';
+import { THROUGHPUT_PORT, type Ways } from '../dataplane/paths.ts';
 import { Product } from '../dataplane/product.ts';
-import { THROUGHPUT_PORT, type Ways } from '../dataplane/ways.ts';
 import { alternate, type Bench, type BenchOptions, timed } from '../runner/bench.ts';
 import { type Result, summarise } from '../runner/statistics.ts';
 

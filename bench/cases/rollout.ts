@@ -1,12 +1,12 @@
 import { assert } from '../../src/base/index.ts';
 import type { ContainerEvent } from '../../src/engine/index.ts';
-import { defaultPlan, type Scenario } from '../../src/sim/index.ts';
-import type { Request } from '../../src/sim/plan/request.ts';
-import { drive, ms } from '../../src/sim/virtual/index.ts';
-import type { Host } from '../../src/sim/world/host.ts';
-import { untouched } from '../../src/sim/world/seams.ts';
-import { World } from '../../src/sim/world/world.ts';
 import type { Commit } from '../../src/store/index.ts';
+import { defaultPlan, type Scenario } from '../../test/sim/index.ts';
+import type { Request } from '../../test/sim/plan/request.ts';
+import { drive, ms } from '../../test/sim/virtual/index.ts';
+import type { Host } from '../../test/sim/world/host.ts';
+import { untouched } from '../../test/sim/world/seams.ts';
+import { World } from '../../test/sim/world/world.ts';
 import type { Bench } from '../runner/bench.ts';
 import { summarise } from '../runner/statistics.ts';
 

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Client } from '../first-light/client.ts';
+import { Client } from '../lifecycle/client.ts';
 import type { Bench } from '../runner/bench.ts';
 import { type Result, summarise } from '../runner/statistics.ts';
 

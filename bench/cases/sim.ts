@@ -1,4 +1,4 @@
-import { defaultPlan, drawScenario, playAll, runScenario } from '../../src/sim/index.ts';
+import { defaultPlan, drawScenario, playAll, runScenario } from '../../test/sim/index.ts';
 import type { Bench, BenchOptions } from '../runner/bench.ts';
 import { type Result, summarise } from '../runner/statistics.ts';
 

@@ -1,6 +1,6 @@
-import { until } from '../../test/e2e/harness/command.ts';
-import { LabSwarm } from '../../test/e2e/harness/lab-swarm.ts';
-import { Traffic } from '../../test/e2e/harness/traffic/traffic.ts';
+import { until } from '../../test/support/command.ts';
+import { LabSwarm } from '../../test/support/lab-swarm.ts';
+import { Traffic } from '../../test/support/traffic/traffic.ts';
 import type { Bench } from '../runner/bench.ts';
 import { type Result, summarise } from '../runner/statistics.ts';
 

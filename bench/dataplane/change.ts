@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { readdir } from 'node:fs/promises';
 import type { NetworkId, ServiceId, TaskId } from '../../src/model/index.ts';
 import { type KnownNetworks, type KnownService, NetworkKernel, planNode } from '../../src/network/index.ts';
-import { succeed } from '../../test/e2e/harness/command.ts';
+import { succeed } from '../../test/support/command.ts';
 
 const LOCAL_TASKS = 50;
 const BACKENDS = 10;

@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { join } from 'node:path';
-import { run, succeed, until } from '../../test/e2e/harness/command.ts';
+import { run, succeed, until } from '../../test/support/command.ts';
 
 /** From which network namespace something is reached, and at which address. */
 export interface Way {
@@ -17,7 +17,7 @@ export function standIn(namespace: string, program: string, ...args: readonly st
 /** Servers of HTTP on port 80, one process for all, and of iperf3, as tasks would have them. */
 export function serve(first: string, ...others: readonly string[]): readonly ChildProcess[] {
   return [
-    standIn(first, process.execPath, join(import.meta.dirname, 'answer.ts'), ...others),
+    standIn(first, process.execPath, join(import.meta.dirname, 'responder.ts'), ...others),
     ...[first, ...others].map((namespace) => standIn(namespace, 'iperf3', '--server')),
   ];
 }

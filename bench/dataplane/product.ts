@@ -1,11 +1,11 @@
 import type { NetworkId, ServiceId } from '../../src/model/index.ts';
 import type { KnownNetworks } from '../../src/network/index.ts';
 import { sandboxOf } from '../../src/network/plan/names.ts';
-import { succeed } from '../../test/e2e/harness/command.ts';
-import { at, plannedNetwork, plannedNetworks, taskAddresses } from '../../test/e2e/harness/planned-network.ts';
-import { nodeAddress, PlannedNodes } from '../../test/e2e/harness/planned-nodes.ts';
+import { succeed } from '../../test/support/command.ts';
+import { at, plannedNetwork, plannedNetworks, taskAddresses } from '../../test/support/planned-network.ts';
+import { nodeAddress, PlannedNodes } from '../../test/support/planned-nodes.ts';
 import { untilServed } from './load.ts';
-import { PUBLISHED, type Stations, TARGET, THROUGHPUT_PORT, type Ways } from './ways.ts';
+import { PUBLISHED, type Stations, TARGET, THROUGHPUT_PORT, type Ways } from './paths.ts';
 
 const TASKS = 'tasksofthebenchednodes000' as NetworkId;
 const OVERLAY = ['10.77.1.0/24'];

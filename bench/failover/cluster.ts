@@ -13,9 +13,9 @@ import {
   removeLab,
   restartHosts,
 } from '../../src/lab/index.ts';
-import { ensureImage } from '../first-light/busybox.ts';
-import { Client } from '../first-light/client.ts';
-import { serviceSpec } from '../first-light/workload.ts';
+import { ensureImage } from '../lifecycle/busybox.ts';
+import { Client } from '../lifecycle/client.ts';
+import { serviceSpec } from '../lifecycle/workload.ts';
 
 const MANAGERS = 3;
 const WORKERS = 3;

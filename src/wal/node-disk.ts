@@ -104,7 +104,7 @@ class NodeFile implements DiskFile {
   }
 }
 
-/** Without the promises of `FileHandle`: they take longer than all else of a small write (bench `first-light`). */
+/** Without the promises of `FileHandle`: they take longer than all else of a small write (bench `lifecycle`). */
 function writeAll(descriptor: number, bytes: Uint8Array, offset: number): Promise<void> {
   return new Promise((resolve, reject) => {
     const writeFrom = (at: number): void =>

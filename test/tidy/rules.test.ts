@@ -2,7 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { sourceFiles } from './imports.ts';
 import { allowedImports, pureFolders } from './rules.ts';
 
-const sources = sourceFiles('src');
+// The simulator lives under test/, but the layering rules apply to it as they do to a package.
+const sources = [...sourceFiles('src'), ...sourceFiles('test/sim')];
 const production = sources.filter((file) => !file.isTest);
 const roomOf = (path: string) => (path.startsWith('src/') ? path.split('/')[1] : undefined);
 

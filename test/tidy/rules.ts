@@ -15,7 +15,7 @@ export const allowedImports: Readonly<Record<string, readonly string[]>> = {
   agent: ['base', 'model', 'os', 'rpc', 'engine', 'network'],
   manager: ['base', 'model', 'store', 'control', 'raft', 'wal', 'ca', 'rpc'],
   api: ['base', 'model', 'store', 'control', 'engine'],
-  sim: ['base', 'model', 'store', 'control', 'rpc', 'engine', 'wal', 'agent', 'manager'],
+  sim: ['base', 'model', 'store', 'control', 'rpc', 'engine', 'wal', 'agent', 'manager', 'node', 'replication'],
   client: ['base'],
   lab: ['base', 'os', 'client', 'daemon'],
   cli: ['base', 'model', 'api', 'client', 'engine', 'daemon', 'lab'],

@@ -11,7 +11,7 @@ const LOOKS_AT_ONCE = 16;
 const PULLS_AT_ONCE = 3;
 /**
  * A stop mostly waits for its process, so that more of them go at once: so many per start that the engine does well. With twice as many a Docker
- * Engine took a fifth longer for fifty (bench `first-light`); with half as many those behind others' grace periods would wait long for their signal.
+ * Engine took a fifth longer for fifty (bench `lifecycle`); with half as many those behind others' grace periods would wait long for their signal.
  */
 const STOPS_PER_START = 4;
 /** A stop that is not done by then, ms, waits for a process that uses its grace period, and no longer costs the engine anything. */

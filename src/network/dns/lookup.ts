@@ -15,7 +15,7 @@ const ID_LENGTH = 25;
 
 /**
  * The answer to a question of a task that is in these networks; `undefined` where others have to be asked. They are not asked for what can only be
- * a name of ours, whether it is there or not. Hot path: bench `names`.
+ * a name of ours, whether it is there or not. Hot path: bench `dns`.
  */
 export function answerOf(names: Names, networks: readonly NetworkNames[], query: Query): Answer | undefined {
   const { name, type } = query;

@@ -81,7 +81,7 @@ export interface Form {
   readonly turn: number;
 }
 
-/** The answer to a question. What does not fit is left out, and the client told to ask again on a connection. Hot path: bench `names`. */
+/** The answer to a question. What does not fit is left out, and the client told to ask again on a connection. Hot path: bench `dns`. */
 export function writeAnswer(
   message: Buffer,
   { end, isExtended }: Query,

@@ -3,11 +3,11 @@ import type { NodeId } from '../../model/index.ts';
 import type { NamesNews } from '../netd/protocol.ts';
 import { ALONE_SUBNET } from '../plan/default-bridge.ts';
 import { isIn } from '../plan/names.ts';
-import { answerOf, failed, noSuchName } from './lookup.ts';
 import { type Forwarded, Forwarder } from './forwarder.ts';
-import { nameServersAt, type Place } from './resolv-conf.ts';
+import { answerOf, failed, noSuchName } from './lookup.ts';
 import { MOST_STREAM_BYTES, type Query, readQuery, writeAnswer, writeRefusal } from './message.ts';
 import { Names } from './records.ts';
+import { nameServersAt, type Place } from './resolv-conf.ts';
 import type { NetworkNames } from './zone.ts';
 
 /** Others are waited for no longer than this, ms: clients give up after 5 s, and are to hear why. */
@@ -39,7 +39,7 @@ export class Resolver {
     this.#names.change(gone, changed);
   }
 
-  /** `undefined` where none is due; a promise where others are asked. `client` is the address of who asks. Hot path: bench `names`. */
+  /** `undefined` where none is due; a promise where others are asked. `client` is the address of who asks. Hot path: bench `dns`. */
   answer(message: Buffer, client: string, isStream: boolean): Buffer | undefined | Promise<Buffer> {
     const networks = this.#names.networksOf(client) ?? (isIn(ALONE_SUBNET, client) ? none : undefined);
     // Strangers are not answered: the address is there for tasks alone.

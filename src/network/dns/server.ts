@@ -7,9 +7,9 @@ import type { Duty, Held } from '../netd/service.ts';
 import { NAMES_PORT } from '../plan/host-rules.ts';
 import { NAME_SERVER } from '../plan/uplink.ts';
 import { framed, messagesOf } from './framing.ts';
+import { Shares } from './quota.ts';
 import type { Place } from './resolv-conf.ts';
 import type { Resolver } from './resolver.ts';
-import { Shares } from './quota.ts';
 
 /** Questions that may wait while others have the processor, as far as the kernel allows. */
 const BUFFER_BYTES = 4 * 1024 * 1024;
@@ -99,7 +99,7 @@ export class NameServer implements Duty {
     for (const question of begun as readonly Begun[]) this.#answer(Buffer.from(question.message, 'base64'), question);
   }
 
-  /** Hot path: bench `names`. */
+  /** Hot path: bench `dns`. */
   #answer(message: Buffer, from: Asker): void {
     const answer = this.#options.resolver.answer(message, from.address, false);
     if (answer instanceof Promise) void this.#answerLater(answer, message, from);

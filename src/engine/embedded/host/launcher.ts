@@ -35,7 +35,7 @@ const BESIDE_THE_DAEMON: LauncherPlace = { groups: () => Promise.resolve([]) };
 /**
  * Starts short programs through a small process of its own. Starting one from the daemon copies its page tables and marks its
  * memory for copying while nothing else runs there: 2.5 ms at 100 MB, 7.7 ms at 250 MB, against 0.1 ms for an order to the launcher,
- * which costs 13 MB (bench `first-light`). A launcher that ended is replaced by the next order.
+ * which costs 13 MB (bench `lifecycle`). A launcher that ended is replaced by the next order.
  */
 export class Launcher {
   readonly #owner: string;

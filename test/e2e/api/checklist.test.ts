@@ -1,0 +1,76 @@
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { Cluster } from '../../support/cluster.ts';
+import { untilStopped } from '../../support/engines.ts';
+import { untilRunning } from '../../support/services.ts';
+
+/** Points of Swarm's checklist that no other test holds (test/conformance/checklist.md). */
+
+let cluster: Cluster;
+beforeAll(async () => {
+  cluster = await Cluster.start({ workers: 2 });
+}, 120_000);
+afterAll(() => cluster?.dispose(), 120_000);
+
+const docker = (line: string) => cluster.docker(...line.split(' '));
+
+test('three characters of an id name a service, also to remove it', async () => {
+  const ids: string[] = [];
+  for (let number = 1; number <= 3; number++)
+    ids.push(
+      await cluster.docker('service', 'create', '-d', '-q', '--name', `p${number}`, '--replicas', '0', 'busybox'),
+    );
+  const prefixes = ids.map((id) => id.slice(0, 3));
+  const unique = prefixes.findIndex((prefix) => prefixes.filter((other) => other === prefix).length === 1);
+  expect(await docker(`service inspect --format {{.ID}} ${prefixes[unique]}`)).toBe(ids[unique]);
+  expect(await docker(`service rm ${prefixes[unique]}`)).toBe(prefixes[unique]);
+  expect((await docker('service ls -q')).split('\n').sort()).toEqual(
+    ids.flatMap((id, at) => (at === unique ? [] : [id.slice(0, 12)])).sort(),
+  );
+});
+
+test('a filter by name takes what begins with it; the CLI asks for one service and gets that one', async () => {
+  for (const name of ['we', 'web'])
+    await cluster.docker('service', 'create', '-d', '-q', '--name', name, 'busybox', ...untilStopped());
+  expect((await docker('service ls --filter name=we --format {{.Name}}')).split('\n').sort()).toEqual(['we', 'web']);
+  await untilRunning(cluster.manager, 'we');
+  expect(await docker('service ps we --format {{.Name}}')).toBe('we.1');
+});
+
+test('a stack that is deployed again as it was keeps its tasks, and a changed one does not', async () => {
+  const deploy = (environment: readonly string[], replicas = 2) => {
+    const app = { image: 'busybox', command: ['sleep', '600'], stop_signal: 'KILL', environment, networks: ['a', 'b'] };
+    // Its tasks wait for a node: these daemons share a machine, of which one alone can have networks.
+    const services = { app: { ...app, deploy: { replicas, placement: { constraints: ['node.labels.a==b'] } } } };
+    const input = JSON.stringify({ version: '3.8', services, networks: { a: {}, b: {} } });
+    return cluster.manager.dockerOk(['stack', 'deploy', '--resolve-image', 'never', '-c', '-', 'shop'], { input });
+  };
+  const tasks = async () => (await docker('service ps -q -f desired-state=running shop_app')).split('\n').sort();
+  await deploy(['A=1', 'B=2']);
+  await expect.poll(tasks).toHaveLength(2);
+  const first = await tasks();
+  await deploy(['B=2', 'A=1']);
+  // The leader has seen the second deployment when it has acted on what came after it.
+  await docker('service scale -d shop_app=3');
+  await expect.poll(tasks).toHaveLength(3);
+  const all = await tasks();
+  expect(all).toEqual(expect.arrayContaining(first));
+  await deploy(['A=2'], 3);
+  await expect.poll(tasks).not.toEqual(all);
+  await docker('stack rm shop');
+});
+
+test('a rotated token: the old one is refused, the nodes that are in stay', async () => {
+  const [worker, newcomer] = cluster.workers;
+  if (worker === undefined || newcomer === undefined) throw new Error('two workers');
+  await newcomer.dockerOk(['swarm', 'leave']);
+  const old = await docker('swarm join-token -q worker');
+  const fresh = await docker('swarm join-token --rotate -q worker');
+  expect(fresh).not.toBe(old);
+  const join = (token: string) => newcomer.docker(['swarm', 'join', '--token', token, cluster.manager.address]);
+  const refused = await join(old);
+  expect(refused.status).not.toBe(0);
+  expect(refused.stderr).toContain('A valid join token is necessary to join this cluster');
+  expect((await join(fresh)).status).toBe(0);
+  await cluster.untilNodes((nodes) => nodes.filter(({ Status }) => Status === 'Ready').length === 3);
+  expect(await worker.docker(['info', '--format', '{{.Swarm.LocalNodeState}}'])).toMatchObject({ stdout: 'active\n' });
+});

@@ -1,0 +1,34 @@
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { LabSwarm } from '../../support/lab-swarm.ts';
+import { Traffic } from '../../support/traffic/traffic.ts';
+
+let swarm: LabSwarm;
+beforeAll(async () => {
+  swarm = await LabSwarm.up(`traffic-${process.pid}`, { managers: 3, workers: 0 });
+});
+let traffic: Traffic | undefined;
+afterAll(async () => {
+  try {
+    await traffic?.end();
+  } finally {
+    await swarm?.down();
+  }
+});
+
+test('no request fails while a service is scaled, updated and drained', async () => {
+  const load = await Traffic.begin(swarm, 2, 50);
+  traffic = load;
+  const docker = (line: string) => load.docker('node1', ...line.split(' '));
+  await docker('service scale -d served=4');
+  await load.untilSettled(4);
+  await docker('service update -q -d --no-resolve-image --image traffic:2 --update-order start-first served');
+  await load.untilSettled(4);
+  await docker('node update --availability drain node3');
+  await load.untilSettled(4);
+  await docker('service scale -d served=2');
+  await load.untilSettled(2);
+  const { kept, new: fresh, lookups } = await load.end();
+  expect([kept.failures, fresh.failures, lookups.failures]).toEqual([[], [], []]);
+  expect(kept.all.length).toBeGreaterThan(100);
+  expect(fresh.all.length).toBeGreaterThan(100);
+}, 180_000);

@@ -1,0 +1,94 @@
+import type {
+  ContainerCreate,
+  ContainerEvent,
+  ContainerLogOptions,
+  ContainerLogRecord,
+  CreateOptions,
+  Engine,
+  PullOptions,
+} from '../../../src/engine/index.ts';
+import type { ContainerId } from '../../../src/model/index.ts';
+import type { Process } from '../virtual/index.ts';
+
+/** What a machine's engine does not tell: set by a fault. */
+export interface Muteness {
+  isMute: boolean;
+  readonly onSwallowed: () => void;
+}
+
+/**
+ * A machine's engine as one process sees it: what the process asked for has its effect also when the process dies meanwhile, but the
+ * answer comes to a living one only.
+ */
+export class EngineLink implements Engine {
+  readonly kind: Engine['kind'];
+  readonly startParallelism: number;
+  readonly #engine: Engine;
+  readonly #process: Process;
+  readonly #muteness: Muteness;
+  readonly #onStopping: (id: ContainerId) => void;
+
+  constructor(engine: Engine, process: Process, muteness: Muteness, onStopping: (id: ContainerId) => void) {
+    this.kind = engine.kind;
+    this.startParallelism = engine.startParallelism;
+    this.#engine = engine;
+    this.#process = process;
+    this.#muteness = muteness;
+    this.#onStopping = onStopping;
+  }
+
+  describe(signal: AbortSignal) {
+    return this.#process.receive(this.#engine.describe(signal));
+  }
+
+  findImage(reference: string, signal: AbortSignal) {
+    return this.#process.receive(this.#engine.findImage(reference, signal));
+  }
+
+  pullImage(reference: string, options: PullOptions) {
+    return this.#process.receive(this.#engine.pullImage(reference, options));
+  }
+
+  createContainer(name: string, create: ContainerCreate, options: CreateOptions) {
+    return this.#process.receive(this.#engine.createContainer(name, create, options));
+  }
+
+  startContainer(id: ContainerId, signal: AbortSignal) {
+    return this.#process.receive(this.#engine.startContainer(id, signal));
+  }
+
+  stopContainer(id: ContainerId, graceMs: number, signal: AbortSignal) {
+    this.#onStopping(id);
+    return this.#process.receive(this.#engine.stopContainer(id, graceMs, signal));
+  }
+
+  removeContainer(id: ContainerId, signal: AbortSignal) {
+    return this.#process.receive(this.#engine.removeContainer(id, signal));
+  }
+
+  inspectContainer(idOrName: string, signal: AbortSignal) {
+    return this.#process.receive(this.#engine.inspectContainer(idOrName, signal));
+  }
+
+  listContainers(label: string, signal: AbortSignal) {
+    return this.#process.receive(this.#engine.listContainers(label, signal));
+  }
+
+  async *watch(signal: AbortSignal): AsyncGenerator<'listening' | ContainerEvent> {
+    const events = this.#engine.watch(signal)[Symbol.asyncIterator]();
+    for (;;) {
+      const next = await this.#process.receive(events.next());
+      if (next.done === true) return;
+      if (this.#muteness.isMute && next.value !== 'listening') this.#muteness.onSwallowed();
+      else yield next.value;
+    }
+  }
+
+  logs(id: ContainerId, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogRecord> {
+    return this.#engine.logs(id, options, signal);
+  }
+
+  close(): Promise<void> {
+    return Promise.resolve();
+  }
+}
