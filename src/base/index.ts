@@ -1,6 +1,10 @@
 /**
  * What every room may use: time, chance, errors. Imports nothing, does no I/O.
  */
+export { Backoff, type BackoffPolicy, backoffDelay } from './async/backoff.ts';
+export { Semaphore } from './async/semaphore.ts';
+export { sleep } from './async/sleep.ts';
+export { type TimeoutOptions, withTimeout, withTimeoutSignal } from './async/timeout.ts';
 export { type Cancel, type Clock, type Instant, ManualClock, type Stopwatch } from './clock.ts';
 export {
   AssertionFailed,
@@ -22,4 +26,3 @@ export {
 export { IdMap } from './id-map.ts';
 export { alone, type Line } from './line.ts';
 export { type Random, SeededRandom } from './random.ts';
-export { Semaphore } from './semaphore.ts';

@@ -220,7 +220,7 @@ export class ImageShelf {
     const known = this.#fetches.get(reference);
     if (known !== undefined) return known;
     const { signal } = this.#closing;
-    const fetched = this.#fetching.run(signal, () => this.#noted(fetch(reference, signal)));
+    const fetched = this.#fetching.run(() => this.#noted(fetch(reference, signal)), signal);
     this.#fetches.set(reference, fetched);
     const forget = () => void this.#fetches.delete(reference);
     fetched.then(forget, forget);

@@ -30,9 +30,9 @@ export function serveImages(
     const found = await engine.findImage(image, signal);
     if (found === undefined) throw new Refusal('image-unknown', { name: image });
     if (found.repoDigests.length > 0) throw new Refusal('image-from-registry', { image });
-    await sending.run(signal, async () => {
+    await sending.run(async () => {
       for await (const piece of archives.saveImage(image, signal)) await stream.send(piece);
-    });
+    }, signal);
     stream.end();
   };
   peers.accept(imageArchive, async (stream, { image }, { from: { caller, nodeId } }) => {

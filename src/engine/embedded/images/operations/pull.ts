@@ -135,8 +135,9 @@ export class Puller {
     await this.#download(client, layer, signal, progress);
     progress.say('Download complete');
     const onBytes = (current: number) => progress.count('Extracting', current, layer.sizeBytes);
-    await this.#unpackSlots.run(signal, () =>
-      this.#content.ensureLayer({ blob: layer.digest, diffId }, { lease, signal, onBytes }),
+    await this.#unpackSlots.run(
+      () => this.#content.ensureLayer({ blob: layer.digest, diffId }, { lease, signal, onBytes }),
+      signal,
     );
     progress.say('Pull complete');
   }
@@ -154,14 +155,14 @@ export class Puller {
         ? progress.say('Verifying Checksum')
         : progress.count('Downloading', told.bytes, layer.sizeBytes);
     await this.#downloads.run(layer.digest, { signal, onProgress }, async (workSignal, report) => {
-      await this.#downloadSlots.run(workSignal, async () => {
+      await this.#downloadSlots.run(async () => {
         if (blobs.sizeOf(layer.digest) !== undefined) return;
         await client.download(layer, blobs, {
           signal: workSignal,
           onBytes: (bytes) => report({ bytes }),
           onVerify: () => report('verifying'),
         });
-      });
+      }, workSignal);
     });
   }
 }
