@@ -7,8 +7,6 @@ import {
   signNodeCertificate,
   trustedRoots,
 } from '../../src/ca/index.ts';
-import { judgeByRoot } from '../../src/daemon/swarm/node-judges.ts';
-import { openPeers } from '../../src/daemon/swarm/node-peers.ts';
 import { systemClock, systemRandom, wallClock } from '../../src/daemon/system.ts';
 import {
   type Cluster,
@@ -18,6 +16,8 @@ import {
   newId,
   type TaskId,
 } from '../../src/model/index.ts';
+import { judgeByRoot } from '../../src/node/identity/peer-authorization.ts';
+import { openPeers } from '../../src/node/identity/peers.ts';
 import { type Assignments, agentTransport, type Fence, type RemoteManager } from '../../src/rpc/index.ts';
 
 /** Of a process that plays so many nodes: it answers with them, and connects when it is told 'connect'. */

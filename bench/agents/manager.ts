@@ -1,8 +1,8 @@
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import { serveNodes } from '../../src/daemon/swarm/serve-nodes.ts';
 import { systemClock, systemRandom } from '../../src/daemon/system.ts';
 import type { Manager } from '../../src/manager/index.ts';
 import { type Node, newId, type Service, type ServiceId } from '../../src/model/index.ts';
+import { serveNodes } from '../../src/node/lifecycle/rpc-handlers.ts';
 import type { Change } from '../../src/store/index.ts';
 import { beginManager, type ManagerStart } from '../managers/manager.ts';
 

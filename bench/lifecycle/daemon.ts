@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { engineRunDirectory } from '../../src/daemon/engines/embedded.ts';
+import { engineRunDirectory } from '../../src/node/runtime/embedded/embedded.ts';
 import { endBundles } from './bundles.ts';
 import { Client } from './client.ts';
 

@@ -4,13 +4,13 @@ import { noTaskNetwork } from '../../src/agent/index.ts';
 import { createApi } from '../../src/api/index.ts';
 import { Refusal } from '../../src/base/index.ts';
 import { parseConfiguration } from '../../src/daemon/configuration.ts';
-import type { NodeEngine } from '../../src/daemon/engines/node-engine.ts';
 import { createLog } from '../../src/daemon/log.ts';
 import { Measures } from '../../src/daemon/metrics/measures.ts';
-import { backupPort } from '../../src/daemon/swarm/backup.ts';
-import { SwarmNode } from '../../src/daemon/swarm/swarm-node.ts';
 import { systemClock, systemRandom, wallClock } from '../../src/daemon/system.ts';
 import { SimulatedEngine } from '../../src/engine/simulated/index.ts';
+import { backupPort } from '../../src/node/backup/backup.ts';
+import { SwarmNode } from '../../src/node/lifecycle/swarm-node.ts';
+import type { NodeEngine } from '../../src/node/runtime/node-engine.ts';
 
 const [stateDirectory = '', socket = ''] = process.argv.slice(2);
 const clock = systemClock();

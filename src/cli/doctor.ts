@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
-import { examine, formatFindings, readConfiguration } from '../daemon/index.ts';
+import { readConfiguration } from '../daemon/index.ts';
+import { examine, formatFindings } from '../diagnostics/index.ts';
 
 /** `ruche doctor`: what this machine lacks, and the command that mends it. Exit status 1 when something is missing. */
 export function registerDoctor(program: Command): void {

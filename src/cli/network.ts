@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import { askApi } from '../client/index.ts';
-import { engineRestart, examineNetworks, formatFindings } from '../daemon/index.ts';
+import { engineRestart, examineNetworks, formatFindings } from '../diagnostics/index.ts';
 import { type SocketOptions, socketOf } from './socket.ts';
 
 /** `ruche network doctor`: what holds up the packets of this node's networks, and the command that mends it. Exit status 1 when something does. */

@@ -1,8 +1,8 @@
 import { type AddressRequest, resolveAddresses } from '../api/index.ts';
 import { Refusal } from '../base/index.ts';
+import { type BackupContent, restoreBackup } from '../node/backup/backup.ts';
+import { machineInterfaces } from '../node/lifecycle/interfaces.ts';
 import type { Configuration } from './configuration.ts';
-import { type BackupContent, restoreBackup } from './swarm/backup.ts';
-import { machineInterfaces } from './swarm/interfaces.ts';
 import { systemRandom, wallClock } from './system.ts';
 
 export interface RestoreRequest {

@@ -6,26 +6,24 @@
  */
 
 export { DeviceLinks } from './device-links.ts';
-export { answersEcho } from './doctor/echo.ts';
-export { examineNetworks, type NetworkFinding } from './doctor/examine.ts';
-export { examineRuleKinds } from './doctor/rule-kinds.ts';
-export { tproxyProbe } from './doctor/tproxy-probe.ts';
+export { machineNameServers } from './dns/resolv-conf.ts';
 export { Firewall } from './firewall/firewall.ts';
-export { NodeKeeper } from './netd/supervisor.ts';
 export { followProgram } from './kernel/follow.ts';
-export { type KernelOptions, NetworkKernel, type RunOnText } from './kernel/kernel.ts';
-export { listed } from './kernel/ip-json.ts';
 export { MachineHold } from './kernel/host-lock.ts';
+export { machineRanges } from './kernel/host-network.ts';
+export { listed } from './kernel/ip-json.ts';
+export { type KernelOptions, NetworkKernel, type RunOnText } from './kernel/kernel.ts';
+export { NetworkNamespaces, type RunProgram } from './kernel/namespaces.ts';
+export { mtuAt } from './kernel/path-mtu.ts';
 export { kernelSwitches } from './kernel/sysctls.ts';
 export { type Follow, KernelWatch } from './kernel/watch.ts';
-export { machineNameServers } from './dns/resolv-conf.ts';
-export { NetworkNamespaces, type RunProgram } from './kernel/namespaces.ts';
+export { NodeKeeper } from './netd/supervisor.ts';
 export { NodeBridges } from './node-bridges.ts';
 export { NodeNetworks } from './node-networks.ts';
 export type { NodeNetworksOptions } from './node-networks-options.ts';
-export { aloneTasks } from './plan/default-bridge.ts';
-export { endedConnections } from './plan/conntrack.ts';
 export type { ContainerPlace } from './plan/build-desired-state.ts';
+export { endedConnections } from './plan/conntrack.ts';
+export { aloneTasks } from './plan/default-bridge.ts';
 export type {
   KnownNetwork,
   KnownNetworks,
@@ -35,13 +33,12 @@ export type {
   PublishedPort,
   RemoteEndpoint,
 } from './plan/desired-state.ts';
-export { sandboxOf } from './plan/names.ts';
+export { LINK_PREFIX, sandboxOf } from './plan/names.ts';
 export { type NodePlan, planNode } from './plan/plan.ts';
-export { tunnelAddress } from './plan/wireguard.ts';
+export { DOCTOR_TABLE, tableOf } from './plan/rules.ts';
 export { NAME_SERVER } from './plan/uplink.ts';
+export { TUNNEL_OVERHEAD, tunnelAddress, tunnelsOf } from './plan/wireguard.ts';
 export { RelayedPorts } from './ports/relayed-ports.ts';
-export { machineRanges } from './kernel/host-network.ts';
-export { mtuAt } from './kernel/path-mtu.ts';
 export type { LeftTasks } from './task-allocations.ts';
-export { canEncrypt } from './wireguard/probe.ts';
 export { TunnelKeys } from './wireguard/keys.ts';
+export { canEncrypt } from './wireguard/probe.ts';

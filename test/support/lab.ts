@@ -1,6 +1,6 @@
-import { ownerOf } from '../../src/daemon/engines/embedded.ts';
 import type { Lab } from '../../src/lab/index.ts';
 import { findLab, pathsOf } from '../../src/lab/index.ts';
+import { ownerOf } from '../../src/node/runtime/embedded/embedded.ts';
 import { type CommandOptions, type CommandResult, run, succeed } from './command.ts';
 
 /** `ruche lab` of the bundle. */

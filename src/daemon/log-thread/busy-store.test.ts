@@ -1,10 +1,10 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { NodeId } from '../../model/index.ts';
+import type { SwarmNode } from '../../node/lifecycle/swarm-node.ts';
+import { initAt, joinAs, TestNodes } from '../../node/testing/nodes.ts';
+import { ownPlace } from '../../node/testing/place.ts';
 import { put, serviceObject } from '../../store/testing.ts';
 import { Measures } from '../metrics/measures.ts';
-import type { SwarmNode } from '../swarm/swarm-node.ts';
-import { initAt, joinAs, TestNodes } from '../swarm/testing/nodes.ts';
-import { ownPlace } from '../swarm/testing/place.ts';
 import { wallClock } from '../system.ts';
 
 /** Longer than an election takes, shorter than what a leader may be silent for. */

@@ -1,5 +1,5 @@
 import type { EngineInfo } from '../../api/index.ts';
-import type { MemberReport } from '../swarm/member-report.ts';
+import type { MemberReport } from '../../node/lifecycle/member-report.ts';
 import type { Measures } from './measures.ts';
 
 /** All that the metrics of one answer are made of. */

@@ -1,6 +1,6 @@
 import { readdirSync } from 'node:fs';
 import { validUntil } from '../../ca/index.ts';
-import type { MemberReport } from '../swarm/member-report.ts';
+import type { MemberReport } from '../../node/lifecycle/member-report.ts';
 import type { Facts } from './facts.ts';
 import { counter, durations, gauge } from './metric.ts';
 import type { Metric } from './text-format.ts';

@@ -1,9 +1,9 @@
 import { readFile } from 'node:fs/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import type { SwarmNode } from '../../node/lifecycle/swarm-node.ts';
+import { initAt, joinAs, TestNodes } from '../../node/testing/nodes.ts';
+import { ownPlace } from '../../node/testing/place.ts';
 import { createLog } from '../log.ts';
-import type { SwarmNode } from '../swarm/swarm-node.ts';
-import { initAt, joinAs, TestNodes } from '../swarm/testing/nodes.ts';
-import { ownPlace } from '../swarm/testing/place.ts';
 import { Measures } from './measures.ts';
 import { DaemonWatch } from './watch.ts';
 

@@ -1,8 +1,8 @@
 import { type Clock, ManualClock } from '../../base/index.ts';
 import { clientOptions, serverOptions, shownByPeer } from '../../ca/index.ts';
 import { clusterWithRoot, type Member, member } from '../../ca/testing.ts';
-import { judgeByStore } from '../../daemon/swarm/node-judges.ts';
 import type { Node, NodeId, NodeRole } from '../../model/index.ts';
+import { judgeByStore } from '../../node/identity/peer-authorization.ts';
 import { Peers, type PeersOptions } from '../transport/peers/peers.ts';
 import type { TlsMeans } from '../transport/tls/credentials.ts';
 import { type ListenOptions, listenTls, type TlsListener } from '../transport/tls/listen.ts';

@@ -2,8 +2,8 @@ import { chmod, chown, mkdir, mkdtemp, readdir, readFile, rm, stat, symlink } fr
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { TmpfsFiles } from '../../../src/daemon/engines/tmpfs-files.ts';
 import type { TaskId } from '../../../src/model/index.ts';
+import { TmpfsFiles } from '../../../src/node/runtime/tmpfs-files.ts';
 import { succeed } from '../../support/command.ts';
 
 const [one, other] = ['one' as TaskId, 'other' as TaskId];

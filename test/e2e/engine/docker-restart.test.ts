@@ -1,7 +1,7 @@
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { ownerOf } from '../../../src/daemon/engines/embedded.ts';
+import { ownerOf } from '../../../src/node/runtime/embedded/embedded.ts';
 import { Cluster } from '../../support/cluster.ts';
 import { run, succeed, until } from '../../support/command.ts';
 import { hasDockerd } from '../../support/dockerd.ts';

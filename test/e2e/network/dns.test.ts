@@ -1,10 +1,10 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { ownerOf } from '../../../src/daemon/engines/embedded.ts';
 import { machineNameServers } from '../../../src/network/dns/resolv-conf.ts';
 import { NAME_SERVER } from '../../../src/network/index.ts';
 import { keepersOf } from '../../../src/network/netd/kill.ts';
+import { ownerOf } from '../../../src/node/runtime/embedded/embedded.ts';
 import { importBusybox } from '../../support/busybox.ts';
 import { run, succeed, until } from '../../support/command.ts';
 import { Daemon } from '../../support/daemon.ts';

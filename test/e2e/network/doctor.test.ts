@@ -1,7 +1,8 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { examineRuleKinds, type NetworkFinding } from '../../../src/diagnostics/index.ts';
 import type { NetworkId } from '../../../src/model/index.ts';
-import { examineRuleKinds, type NetworkFinding, type PublishedPort } from '../../../src/network/index.ts';
+import type { PublishedPort } from '../../../src/network/index.ts';
 import { LONG } from '../../support/long.ts';
 import { plannedNetwork, plannedNetworks, taskAddresses } from '../../support/planned-network.ts';
 import { HOSTS, nodeAddress, PlannedNodes } from '../../support/planned-nodes.ts';

@@ -1,7 +1,7 @@
 // @module-tag long
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { ownerOf } from '../../../src/daemon/engines/embedded.ts';
 import { ALONE_SUBNET } from '../../../src/network/plan/default-bridge.ts';
+import { ownerOf } from '../../../src/node/runtime/embedded/embedded.ts';
 import { importBusybox } from '../../support/busybox.ts';
 import { run, succeed, until } from '../../support/command.ts';
 import { Daemon } from '../../support/daemon.ts';

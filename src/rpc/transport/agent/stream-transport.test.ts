@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { SeededRandom } from '../../../base/index.ts';
 import { clusterWithRoot, member } from '../../../ca/testing.ts';
-import { judgeByRoot } from '../../../daemon/swarm/node-judges.ts';
+import { judgeByRoot } from '../../../node/identity/peer-authorization.ts';
 import { agentOutput } from '../../protocol/agent-methods.ts';
 import type { AgentMessage, ManagerMessage } from '../../protocol/messages.ts';
 import { basics } from '../../testing/cluster.ts';

@@ -1,0 +1,74 @@
+import { createWriteStream, existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { systemRandom, wallClock } from '../../daemon/system.ts';
+import { initAt, joinAs, TestNodes } from '../testing/nodes.ts';
+import { ownPlace } from '../testing/place.ts';
+import { backupPort, readBackup, restoreBackup } from './backup.ts';
+
+const { signal } = new AbortController();
+
+let nodes: TestNodes;
+beforeEach(async () => {
+  nodes = await TestNodes.make();
+});
+afterEach(() => nodes.dispose());
+
+const PATIENCE = { timeout: 20_000 };
+
+function restore(
+  file: string,
+  passphrase: string,
+  place: ReturnType<typeof ownPlace>,
+  hostname: string,
+  isForced: boolean,
+) {
+  return restoreBackup({
+    file,
+    passphrase,
+    configuration: { stateDirectory: join(nodes.directory, hostname) },
+    place: { advertiseHost: place.host, advertisePort: place.port, listenHost: place.host, listenPort: place.port },
+    wall: wallClock,
+    random: systemRandom,
+    version: '0.1.0',
+    isForced,
+  });
+}
+
+test('a backup takes the place of one manager only by force while another still runs', async () => {
+  const place = ownPlace();
+  const [first, second] = [await nodes.open('node1'), await nodes.open('node2')];
+  await first.init(initAt(place), signal);
+  await joinAs('manager', second, first, place.address);
+  const file = join(nodes.directory, 'swarm.backup');
+  await pipeline(await backupPort(first, wallClock, systemRandom)('sesame', signal), createWriteStream(file));
+  await first.stop();
+  const into = (hostname: string, isForced: boolean) => restore(file, 'sesame', place, hostname, isForced);
+
+  await expect(into('refused', false)).rejects.toMatchObject({ code: 'backup-managers-live' });
+  expect(existsSync(join(nodes.directory, 'refused', 'swarm'))).toBe(false);
+  expect(await into('forced', true)).toMatchObject({ nodes: 2 });
+  await second.stop();
+  expect(await into('alone', false)).toMatchObject({ nodes: 2 });
+});
+
+test('a backup that the unlock key seals is restored at another address, and a worker that is told of it returns as the node that it is', async () => {
+  const [before, after] = [initAt(ownPlace()), ownPlace()];
+  const [first, worker] = [await nodes.open('node1'), await nodes.open('node2')];
+  await first.init({ ...before, request: { ...before.request, AutoLockManagers: true } }, signal);
+  await joinAs('worker', worker, first, before.request.ListenAddr ?? '');
+  const { nodeId } = worker.membership() as { nodeId: string };
+  const unlockKey = first.manager()?.view().cluster()?.Internal.UnlockKey ?? expect.unreachable('no key');
+  const file = join(nodes.directory, 'swarm.backup');
+  await pipeline(await backupPort(first, wallClock, systemRandom)(undefined, signal), createWriteStream(file));
+  await first.stop();
+
+  await expect(readBackup(file, 'sesame')).rejects.toThrow();
+  await restore(file, unlockKey, after, 'node3', false);
+  const restored = await nodes.open('node3');
+  await restored.unlock(unlockKey, signal);
+  await joinAs('worker', worker, restored, after.address);
+  expect(worker.membership()).toMatchObject({ nodeId, remoteManagers: [{ Addr: after.address }] });
+  await expect.poll(() => restored.manager()?.view().get('node', nodeId)?.Status.State, PATIENCE).toBe('ready');
+});

@@ -1,0 +1,73 @@
+import { type Clock, messageOf, Unavailable } from '../../base/index.ts';
+import type { Manager } from '../../manager/index.ts';
+import type { NodeId } from '../../model/index.ts';
+import { managerResign, type Peers } from '../../rpc/index.ts';
+import type { MemberContext } from '../context.ts';
+import { waitUntil } from './wait.ts';
+
+/** What the other managers may take to go on without one that leaves, ms. */
+const RESIGN_TIMEOUT_MS = 5_000;
+/** Of that for one of them that is asked, ms: the next may know more. */
+const ANSWER_TIMEOUT_MS = 3_000;
+
+type Context = Pick<MemberContext, 'clock' | 'log'>;
+
+/** Has the other managers go on without this one; where they can't now, it counts among them until it is demoted or removed there. */
+export function resign(manager: Pick<Manager, 'readBarrier' | 'resign'>, context: Context): Promise<void> {
+  // One that is starting does not know yet that it is a manager.
+  return inTime((signal) => manager.readBarrier(signal).then(() => manager.resign(signal)), context);
+}
+
+/** The same for a node whose manager part does not run: it asks the others, one after the other. */
+export function resignElsewhere(
+  peers: Pick<Peers, 'call'>,
+  managers: readonly NodeId[],
+  context: Context,
+): Promise<void> {
+  return inTime(async (signal) => {
+    let last: unknown = new Unavailable('peer-unreachable', { reason: 'this node knows of no other manager' });
+    for (const manager of managers) {
+      signal.throwIfAborted();
+      try {
+        await peers.call(manager, managerResign, undefined, { signal, timeoutMs: ANSWER_TIMEOUT_MS });
+        return;
+      } catch (error) {
+        last = error;
+      }
+    }
+    throw last;
+  }, context);
+}
+
+/** Makes another manager a worker because it leaves; resolves when the log does without it. Rejects as a demotion does. */
+export async function release(manager: Manager, nodeId: NodeId, clock: Clock, signal: AbortSignal): Promise<void> {
+  await manager.demote(nodeId, signal);
+  const end = await waitUntil({
+    clock,
+    timeoutMs: RESIGN_TIMEOUT_MS,
+    signal,
+    isSo: () => manager.view().get('node', nodeId)?.Internal.Role !== 'manager',
+    watch: (look) => manager.watch(look),
+  });
+  if (end !== 'so') throw tooLate();
+}
+
+/** Logs what `work` rejects with, and that it takes too long. Never rejects. */
+async function inTime(work: (signal: AbortSignal) => Promise<void>, { clock, log }: Context): Promise<void> {
+  const late = new AbortController();
+  const cancel = clock.after(RESIGN_TIMEOUT_MS, () => late.abort(tooLate()));
+  const ended = new Promise<never>((_, reject) => {
+    late.signal.addEventListener('abort', () => reject(late.signal.reason), { once: true });
+  });
+  try {
+    await Promise.race([work(late.signal), ended]);
+  } catch (error) {
+    log.warn({ error: messageOf(error) }, 'still one of the managers for the others');
+  } finally {
+    cancel();
+  }
+}
+
+function tooLate(): Unavailable {
+  return new Unavailable('deadline-passed', { what: 'leaving the managers', timeoutMs: RESIGN_TIMEOUT_MS });
+}

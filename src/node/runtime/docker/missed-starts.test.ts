@@ -1,0 +1,38 @@
+import { expect, test } from 'vitest';
+import { ManualClock, Unavailable } from '../../../base/index.ts';
+import type { Log } from '../../../daemon/log.ts';
+import type { EngineConnection } from '../../../engine/docker/index.ts';
+import { startMissed } from './missed-starts.ts';
+
+test('what an engine could not start with itself for want of its networks is started, as soon as they can be had', async () => {
+  const container = (Name: string, why: string) => ({
+    State: { Running: false, Error: why },
+    HostConfig: { RestartPolicy: { Name } },
+  });
+  const containers: Readonly<Record<string, ReturnType<typeof container>>> = {
+    early: container('always', `remote: ${new Unavailable('network-driver-starting').message}`),
+    away: container('unless-stopped', 'dial unix /run/docker/plugins/ruche-1.sock: connect: connection refused'),
+    once: container('no', 'dial unix /run/docker/plugins/ruche-1.sock: connect: connection refused'),
+    stopped: container('always', ''),
+    broken: container('always', 'exec: "nothing": executable file not found in $PATH'),
+  };
+  const clock = new ManualClock();
+  const started: string[] = [];
+  const call: EngineConnection['call'] = async ({ method, path }) => {
+    const [, , id = ''] = path.split('/');
+    if (method === 'GET') return id === 'json' ? Object.keys(containers).map((Id) => ({ Id })) : containers[id];
+    if (clock.now() < 10_000) throw new Error('no manager yet');
+    started.push(id);
+  };
+  let isOver = false;
+  const options = { connection: { call }, driver: 'ruche-1', networks: async () => ['n1'], clock, log: {} as Log };
+  const done = startMissed({ ...options, signal: new AbortController().signal }).then(() => {
+    isOver = true;
+  });
+  while (!isOver) {
+    await new Promise((resolve) => setImmediate(resolve));
+    clock.advance(1000);
+  }
+  await done;
+  expect(started).toEqual(['early', 'away']);
+});

@@ -1,0 +1,48 @@
+import { readFile } from 'node:fs/promises';
+import type { ConfigNetwork, ConfigNetworkStore } from '../../../api/engine/index.ts';
+import { Refusal } from '../../../base/index.ts';
+import type { NetworkSettings } from '../../../model/index.ts';
+import { replaceFile } from '../../../os/index.ts';
+
+/** Networks of settings alone that people made on this node, in a file of its own. */
+export class ConfigNetworks implements ConfigNetworkStore {
+  readonly #path: string;
+  #networks: readonly ConfigNetwork[];
+  #changed: Promise<void> = Promise.resolve();
+
+  private constructor(path: string, networks: readonly ConfigNetwork[]) {
+    this.#path = path;
+    this.#networks = networks;
+  }
+
+  static async open(path: string): Promise<ConfigNetworks> {
+    const text = await readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
+      if (error.code === 'ENOENT') return '[]';
+      throw error;
+    });
+    return new ConfigNetworks(path, JSON.parse(text) as readonly ConfigNetwork[]); // as `change` wrote it
+  }
+
+  get all(): readonly ConfigNetwork[] {
+    return this.#networks;
+  }
+
+  change(update: (networks: readonly ConfigNetwork[]) => readonly ConfigNetwork[]): Promise<void> {
+    const change = async () => {
+      const networks = update(this.#networks);
+      await replaceFile(this.#path, JSON.stringify(networks));
+      this.#networks = networks;
+    };
+    // After the one before, however that ended.
+    const changed = this.#changed.then(change, change);
+    this.#changed = changed;
+    return changed;
+  }
+
+  /** Of the network with this name; refuses where there is none. */
+  settingsOf(name: string): NetworkSettings {
+    const found = this.#networks.find(({ Spec }) => Spec.Name === name);
+    if (found === undefined) throw new Refusal('network-config-missing', { name });
+    return found.Spec;
+  }
+}

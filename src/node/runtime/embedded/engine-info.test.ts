@@ -1,0 +1,10 @@
+import { expect, test } from 'vitest';
+import { machineId } from './engine-info.ts';
+
+test('the id of an engine is a UUID: the same for the same host and state, another one for others', () => {
+  const id = machineId('/var/lib/ruche', 'node1');
+  expect(id).toMatch(/^[0-9a-f]{8}-[0-9a-f]{4}-8[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/);
+  expect(machineId('/var/lib/ruche', 'node1')).toBe(id);
+  expect(machineId('/var/lib/ruche', 'node2')).not.toBe(id);
+  expect(machineId('/var/lib/other', 'node1')).not.toBe(id);
+});

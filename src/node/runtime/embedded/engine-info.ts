@@ -1,0 +1,83 @@
+import { createHash } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { release } from 'node:os';
+import type { EngineInfo } from '../../../api/index.ts';
+import type { Configuration } from '../../../daemon/configuration.ts';
+import type { Images } from '../../../engine/embedded/images/index.ts';
+import type { EmbeddedEngine } from '../../../engine/embedded/index.ts';
+
+/** An engine answers about itself from memory; longer means that it hangs. */
+const DESCRIBE_TIMEOUT_MS = 5_000;
+
+interface InfoSource {
+  readonly engine: EmbeddedEngine;
+  readonly images: Images;
+  readonly configuration: Configuration;
+  readonly version: string;
+  readonly now: number;
+}
+
+/** `GET /info` of the embedded engine: what is true of it, in the fields that clients of Docker read. */
+export async function embeddedInfo({ engine, images, configuration, version, now }: InfoSource): Promise<EngineInfo> {
+  const node = await engine.describe(AbortSignal.timeout(DESCRIBE_TIMEOUT_MS));
+  const containers = engine.listContainerSummaries({ all: true, filters: {} });
+  const count = (state: string): number => containers.filter((container) => container.State === state).length;
+  const running = count('running');
+  const runcVersion = engine.components.find(({ Name }) => Name === 'runc')?.Version ?? '';
+  return {
+    ID: machineId(configuration.stateDirectory, node.Hostname ?? ''),
+    Containers: containers.length,
+    ContainersRunning: running,
+    ContainersPaused: count('paused'),
+    ContainersStopped: containers.length - running,
+    Images: images.list().length,
+    Driver: 'overlay2',
+    DriverStatus: [],
+    Plugins: { Volume: ['local'], Network: ['host', 'null'], Authorization: null, Log: ['json-file', 'none'] },
+    MemoryLimit: true,
+    SwapLimit: engine.host.canLimitSwap,
+    CpuCfsPeriod: true,
+    CpuCfsQuota: true,
+    CPUShares: true,
+    CPUSet: true,
+    PidsLimit: true,
+    IPv4Forwarding: true,
+    OomKillDisable: false,
+    Debug: configuration.logLevel === 'debug',
+    SystemTime: new Date(now).toISOString(),
+    LoggingDriver: 'json-file',
+    CgroupDriver: 'cgroupfs',
+    CgroupVersion: String(engine.host.cgroupVersion),
+    KernelVersion: release(),
+    OperatingSystem: await operatingSystem(),
+    OSType: 'linux',
+    Architecture: node.Platform?.Architecture ?? '',
+    IndexServerAddress: 'https://index.docker.io/v1/',
+    NCPU: Number(node.Resources?.NanoCPUs ?? 0) / 1e9,
+    MemTotal: Number(node.Resources?.MemoryBytes ?? 0),
+    DockerRootDir: configuration.stateDirectory,
+    Name: node.Hostname ?? '',
+    Labels: configuration.labels,
+    ExperimentalBuild: false,
+    ServerVersion: version,
+    Runtimes: { runc: { path: 'runc' } },
+    DefaultRuntime: 'runc',
+    LiveRestoreEnabled: true,
+    Isolation: '',
+    InitBinary: 'catatonit',
+    // Where Docker shows the commit that its release was built with, clients print what they find.
+    RuncCommit: { ID: runcVersion, Expected: runcVersion },
+    SecurityOptions: engine.host.securityOptions,
+  };
+}
+
+/** Stays the same for a machine and a state directory, and tells nothing of either. A UUID, as Docker's, of version 8: made by a rule of ours. */
+export function machineId(stateDirectory: string, hostname: string): string {
+  const digest = createHash('sha256').update(`ruche ${hostname} ${stateDirectory}`).digest('hex');
+  return digest.replace(/^(.{8})(.{4}).(.{3}).(.{3})(.{12}).*$/, '$1-$2-8$3-a$4-$5');
+}
+
+async function operatingSystem(): Promise<string> {
+  const text = await readFile('/etc/os-release', 'utf8').catch(() => '');
+  return /^PRETTY_NAME="?([^"\n]*)/m.exec(text)?.[1] ?? 'Linux';
+}
