@@ -50,7 +50,7 @@ const asFunction = { banner: { js: '(function(require,bundleUrl){' }, footer: { 
 
 /** The program of the thread that runs a manager's log: a fifth of all, so that it begins at once. */
 export async function logThreadProgram(plugins: Plugin[] = []): Promise<string> {
-  const contents = "import { runLogThread } from './src/daemon/log-thread/thread.ts'; void runLogThread();";
+  const contents = "import './src/node/lifecycle/raft-thread-main.ts';";
   return withCompiledCode('ruche-log', await programOf(contents, { plugins, ...asFunction }), 'require');
 }
 

@@ -2,13 +2,13 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Member } from '../../src/ca/testing.ts';
 import { createLog } from '../../src/daemon/log.ts';
-import { LogThread } from '../../src/daemon/log-thread/log-thread.ts';
 import { SyncWatch } from '../../src/daemon/metrics/sync-watch.ts';
 import { systemClock, systemRandom, wallClock } from '../../src/daemon/system.ts';
 import { type Manager, startManager } from '../../src/manager/index.ts';
 import type { Cluster, Node } from '../../src/model/index.ts';
 import { judgeAsNode } from '../../src/node/identity/peer-authorization.ts';
 import { openPeers } from '../../src/node/identity/peers.ts';
+import { LogThread } from '../../src/replication/index.ts';
 import type { Peers } from '../../src/rpc/index.ts';
 import type { Transaction } from '../../src/store/index.ts';
 import { DATA_KEY_BYTES } from '../../src/wal/index.ts';
@@ -57,6 +57,7 @@ export async function beginManager(start: ManagerStart): Promise<Begun> {
     },
   );
   const thread = await LogThread.start({
+    entryPoint: new URL('../../src/node/lifecycle/raft-thread-main.ts', import.meta.url),
     nodeId: node.ID,
     clusterId: cluster.ID,
     isFounder,

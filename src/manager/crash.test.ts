@@ -1,11 +1,12 @@
 import { expect, test } from 'vitest';
 import { ManualClock, SeededRandom } from '../base/index.ts';
+import { lineToLog, MemoryLog, settle, testNodeId } from '../replication/testing.ts';
 import { put, serviceObject } from '../store/testing.ts';
 import { openLog } from '../wal/index.ts';
 import { SimulatedDisk } from '../wal/simulated/index.ts';
 import { bootstrap } from './bootstrap.ts';
 import { type Manager, startManager } from './manager.ts';
-import { bootstrapInput, lineToLog, MemoryLog, settle, testNodeId } from './testing.ts';
+import { bootstrapInput } from './testing.ts';
 
 const dataKey = new Uint8Array(32).fill(9);
 

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { ManualClock, Unavailable } from '../base/index.ts';
-import { AwakeTime } from './awake-time.ts';
+import { settle } from '../replication/testing.ts';
 import { LeaderContact } from './leader-contact.ts';
-import { settle } from './testing.ts';
+import { AwakeTime } from './uptime-clock.ts';
 
 function contact() {
   const clock = new ManualClock();

@@ -1,5 +1,5 @@
 import type { Cancel, Clock, Instant } from '../base/index.ts';
-import type { ReplicatedLog } from './consensus.ts';
+import type { ReplicatedLog } from '../replication/index.ts';
 
 /** Between two questions, ms. */
 const ASK_MS = 1_000;

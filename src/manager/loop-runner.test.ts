@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { AssertionFailed, type Instant, ManualClock, Refusal, SeededRandom, Unavailable } from '../base/index.ts';
 import type { Loop, LoopContext } from '../control/index.ts';
+import { nextTurn } from '../replication/index.ts';
+import { MemoryLog, settle } from '../replication/testing.ts';
 import type { Commit, Outcome, Store, Transaction, View } from '../store/index.ts';
 import { cluster, nodeObject, put, serviceObject, taskObject, write } from '../store/testing.ts';
 import { LoopRunner } from './loop-runner.ts';
-import { MemoryLog, settle } from './testing.ts';
-import { nextTurn } from './turns.ts';
 
 /** A loop that notes what it is told and decides what the test says. */
 class ScriptedLoop implements Loop {

@@ -8,9 +8,9 @@ import {
   Refusal,
 } from '../base/index.ts';
 import { type Loop, type LoopContext, type Quarantined, takeAll, takenBack } from '../control/index.ts';
+import type { ManagerLog, NextTurn } from '../replication/index.ts';
 import { type Commit, type Outcome, sizeOf, type Transaction, type View } from '../store/index.ts';
 import type { Proposer } from './proposer.ts';
-import type { ManagerLog, NextTurn } from './turns.ts';
 
 /** Rest of a loop after it threw, ms: doubled from the first to the second while it goes on throwing. */
 const FIRST_REST_MS = 1_000;

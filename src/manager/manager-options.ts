@@ -1,11 +1,9 @@
 import type { Clock, Random, Stopwatch } from '../base/index.ts';
 import type { Loop, Quarantined } from '../control/index.ts';
 import type { NodeId, RucheVersion } from '../model/index.ts';
+import type { ManagerLog, NextTurn, SnapshotWishes, StoreLine } from '../replication/index.ts';
 import type { Transaction } from '../store/index.ts';
 import type { AskManager } from './dispatcher/index.ts';
-import type { SnapshotWishes } from './log/snapshot-keeper.ts';
-import type { StoreLine } from './log-line/messages.ts';
-import type { ManagerLog, NextTurn } from './turns.ts';
 
 export interface ManagerOptions extends SnapshotWishes {
   readonly nodeId: NodeId;

@@ -1,13 +1,14 @@
 import { expect, test } from 'vitest';
 import { ManualClock, SeededRandom } from '../base/index.ts';
 import type { TaskId } from '../model/index.ts';
+import { lineToLog, MemoryLog, MemoryWal, testNodeId as nodeId, settle } from '../replication/testing.ts';
 import { type AgentConnection, type ManagerMessage, memoryPair } from '../rpc/index.ts';
 import type { Commit, View } from '../store/index.ts';
 import { put, serviceObject } from '../store/testing.ts';
 import { bootstrap } from './bootstrap.ts';
 import { type Manager, startManager } from './manager.ts';
 import type { ManagerOptions } from './manager-options.ts';
-import { bootstrapInput, lineToLog, MemoryLog, MemoryWal, testNodeId as nodeId, settle } from './testing.ts';
+import { bootstrapInput } from './testing.ts';
 
 const firstEntry = bootstrap(bootstrapInput());
 

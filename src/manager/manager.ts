@@ -1,6 +1,14 @@
 import { assert, type Cancel, type Instant, messageOf, Refusal, Unavailable } from '../base/index.ts';
 import { createLoops, demotion } from '../control/index.ts';
 import type { NodeId } from '../model/index.ts';
+import {
+  type Leadership,
+  type ManagerLog,
+  type NextTurn,
+  nextTurn,
+  type ReplicatedLog,
+  StoreMachine,
+} from '../replication/index.ts';
 import type { ManagerConnection } from '../rpc/index.ts';
 import {
   type Commit,
@@ -11,23 +19,20 @@ import {
   type Watch,
   type WatchOptions,
 } from '../store/index.ts';
-import { AwakeTime } from './awake-time.ts';
-import { noteBrake } from './brake-watch.ts';
-import { Members } from './cluster-log/members.ts';
-import type { Leadership, ReplicatedLog } from './consensus.ts';
 import { Dispatcher, NO_CONTACT, type Peer, UnheldNodes } from './dispatcher/index.ts';
-import { figuresOf, type ManagerFigures } from './figures.ts';
+import { noteBrake } from './eviction-pause-warning.ts';
+import { takeOver } from './force-new-cluster.ts';
 import { LeaderContact } from './leader-contact.ts';
-import { StoreMachine } from './log/store-machine.ts';
 import { LoopRunner } from './loop-runner.ts';
 import type { ManagerOptions } from './manager-options.ts';
 import { Admission, Certificates, MemberKeeper, RemoteManagers } from './membership/index.ts';
+import { Members } from './membership/raft-members.ts';
 import { openManagerLog } from './open-log.ts';
-import { noteOverlaps } from './overlap-watch.ts';
 import { Proposer } from './proposer.ts';
+import { figuresOf, type ManagerFigures } from './stats.ts';
 import { StoreClock } from './store-clock.ts';
-import { takeOver } from './take-over.ts';
-import { type ManagerLog, type NextTurn, nextTurn } from './turns.ts';
+import { AwakeTime } from './uptime-clock.ts';
+import { noteOverlaps } from './warnings.ts';
 
 /**
  * Recovers the state and starts a manager on it; resolves when it leads and serves, or follows another one. Rejects with `cluster-state-empty` when there is

@@ -1,10 +1,8 @@
 import { entriesForSlowFollowers, oldSnapshots, snapshotInterval } from '../model/index.ts';
+import { type LinkedLog, type NextTurn, openLinkedLog, type StoreMachine } from '../replication/index.ts';
 import type { Store } from '../store/index.ts';
-import type { StoreMachine } from './log/store-machine.ts';
-import { type LinkedLog, openLinkedLog } from './log-line/linked-log.ts';
 import type { ManagerOptions } from './manager-options.ts';
 import type { StoreClock } from './store-clock.ts';
-import type { NextTurn } from './turns.ts';
 
 interface Parts {
   readonly store: Store;

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { ManualClock, SeededRandom, Unavailable } from '../base/index.ts';
+import { nextTurn, openLinkedLog, StoreMachine } from '../replication/index.ts';
+import { lineToLog, MemoryWal, settle } from '../replication/testing.ts';
 import { decodeEntry, Store, type Transaction } from '../store/index.ts';
 import { nodeObject, put } from '../store/testing.ts';
-import { StoreMachine } from './log/store-machine.ts';
-import { openLinkedLog } from './log-line/linked-log.ts';
 import {
   MAX_ENTRY_CHANGES,
   MAX_LANE_TRANSACTIONS,
@@ -12,8 +12,6 @@ import {
   Proposer,
 } from './proposer.ts';
 import { StoreClock } from './store-clock.ts';
-import { lineToLog, MemoryWal, settle } from './testing.ts';
-import { nextTurn } from './turns.ts';
 
 async function setUp() {
   const wal = new MemoryWal();

@@ -1,4 +1,5 @@
 import { assert, type Cancel, type Clock, type Instant, Refusal, type Stopwatch, Unavailable } from '../base/index.ts';
+import type { NextTurn, ReplicatedLog, StoreMachine } from '../replication/index.ts';
 import {
   encodeTransaction,
   joinEntry,
@@ -9,9 +10,6 @@ import {
   type Transaction,
   type View,
 } from '../store/index.ts';
-import type { ReplicatedLog } from './consensus.ts';
-import type { StoreMachine } from './log/store-machine.ts';
-import type { NextTurn } from './turns.ts';
 
 /** Who proposes. Each kind waits in a lane of its own and gets its turn in every entry, so that none can keep the others out. */
 export type Lane = 'request' | 'control' | 'status';

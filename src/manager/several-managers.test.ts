@@ -2,13 +2,14 @@ import { expect, test } from 'vitest';
 import { type Clock, ManualClock, SeededRandom } from '../base/index.ts';
 import { demotion } from '../control/index.ts';
 import type { Node, NodeId, NodeRole } from '../model/index.ts';
+import { TestNetwork } from '../replication/driver/testing.ts';
+import { TICK_MS } from '../replication/index.ts';
+import { lineToLog, MemoryLog, MemoryWal, settle, testNodeId } from '../replication/testing.ts';
 import type { View } from '../store/index.ts';
 import { nodeObject, put, serviceObject } from '../store/testing.ts';
 import { bootstrap } from './bootstrap.ts';
-import { TICK_MS } from './cluster-log/cluster-log.ts';
-import { TestNetwork } from './cluster-log/testing.ts';
 import { type Manager, startManager } from './manager.ts';
-import { bootstrapInput, lineToLog, MemoryLog, MemoryWal, settle, testNodeId } from './testing.ts';
+import { bootstrapInput } from './testing.ts';
 
 const clock = new ManualClock(1_700_000_000_000);
 

@@ -49,9 +49,6 @@ export type {
   Trust,
 } from './protocol/messages.ts';
 export type { Caller, CallMethod, From, Method, StreamMethod } from './protocol/method.ts';
-export { Door } from './relay/door.ts';
-export type { FromDoor, ToDoor } from './relay/messages.ts';
-export { takeRelayed } from './relay/relayed.ts';
 export {
   MAX_QUEUED_MESSAGES,
   type MemoryPair,
@@ -68,7 +65,7 @@ export {
 } from './transport/agent/stream-transport.ts';
 export type { AgentConnection, Connection, ManagerConnection, Transport } from './transport/agent/transport.ts';
 export { type Hello, ownVersions, type Versions } from './transport/framing/hello.ts';
-export type { Link } from './transport/link.ts';
+export type { Link, LinkListener } from './transport/link.ts';
 export type { Target } from './transport/peers/connections.ts';
 export { MemoryNetwork, memoryLinks } from './transport/peers/memory-network.ts';
 export type { Arrival, CertificateFacts, Judge, Network, Remote, ShownCertificate } from './transport/peers/network.ts';

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { Refusal } from '../../base/index.ts';
 import type { NodeId, Service, Task } from '../../model/index.ts';
+import { settle } from '../../replication/testing.ts';
 import { memoryPair } from '../../rpc/index.ts';
 import { nodeObject, put, taskObject, write } from '../../store/testing.ts';
-import { settle } from '../testing.ts';
 import { change, description, FakeAgent, node, onNode1, setUp } from './testing.ts';
 
 test('a session begins with all that the node should run: from assigned on, each template once', async () => {

@@ -10,21 +10,21 @@ import {
 } from '../../model/index.ts';
 import type { AgentMessage, Fence, LogOptions, LogRecord, ManagerConnection, RemoteManager } from '../../rpc/index.ts';
 import type { Changed, Commit } from '../../store/index.ts';
-import { Arrival, NO_CONTACT, type OpenSession, refuse } from './arrival.ts';
-import { AssignmentSender } from './assignment-sender.ts';
-import { ClusterTerms } from './cluster-terms.ts';
-import { Deadlines, PERIODS, spreadPeriodMs } from './deadlines.ts';
-import { NetworkNews } from './network-news.ts';
-import { NodeStates } from './node-states.ts';
-import { NodeWriter } from './node-writer.ts';
+import { AssignmentSender } from './assignments/sender.ts';
+import { Withdrawals } from './endpoints/drainer.ts';
+import { NetworkNews } from './endpoints/updates.ts';
+import { Deadlines, PERIODS, spreadPeriodMs } from './liveness/heartbeat-deadlines.ts';
+import { NodeStates } from './liveness/node-states.ts';
+import { NodeWriter } from './liveness/node-writer.ts';
+import { taskLogs } from './logs/task-logs.ts';
 import type { DispatcherOptions, Peer } from './options.ts';
-import { Registrations } from './registrations.ts';
-import { Session } from './session.ts';
-import { SessionTable } from './session-table.ts';
-import { StatusIntake } from './status-intake.ts';
-import { answerStranger } from './strangers.ts';
-import { taskLogs } from './task-logs.ts';
-import { Withdrawals } from './withdrawals.ts';
+import { ClusterTerms } from './sessions/cluster-settings.ts';
+import { Arrival, NO_CONTACT, type OpenSession, refuse } from './sessions/handshake.ts';
+import { answerStranger } from './sessions/join-request.ts';
+import { Registrations } from './sessions/registration-limiter.ts';
+import { Session } from './sessions/session.ts';
+import { SessionTable } from './sessions/session-table.ts';
+import { StatusIntake } from './sessions/status-updates.ts';
 
 /** Connections, with a session or on the way to one. Each costs about 20 KB and its node's share of heartbeats. */
 export const MAX_CONNECTIONS = 12_000;

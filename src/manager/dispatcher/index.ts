@@ -8,9 +8,9 @@
  * - Reports are acknowledged only when they are committed.
  */
 
-export { NO_CONTACT } from './arrival.ts';
 export { Dispatcher } from './dispatcher.ts';
-export { factsOfNetwork, toldNetworks } from './network-facts.ts';
+export type { AskManager } from './endpoints/drain-round.ts';
+export { factsOfNetwork, toldNetworks } from './endpoints/records.ts';
+export { UnheldNodes } from './liveness/unowned-nodes.ts';
 export type { DispatcherOptions, Peer } from './options.ts';
-export { UnheldNodes } from './unheld-nodes.ts';
-export type { AskManager } from './withdrawal-round.ts';
+export { NO_CONTACT } from './sessions/handshake.ts';

@@ -1,11 +1,11 @@
 import type { Clock, Instant, Random } from '../../base/index.ts';
 import type { NodeId } from '../../model/index.ts';
+import type { ManagerLog, NextTurn } from '../../replication/index.ts';
 import type { Fence, RemoteManager } from '../../rpc/index.ts';
 import type { View } from '../../store/index.ts';
 import type { Admission } from '../membership/index.ts';
 import type { Proposer } from '../proposer.ts';
-import type { ManagerLog, NextTurn } from '../turns.ts';
-import type { AskManager } from './withdrawal-round.ts';
+import type { AskManager } from './endpoints/drain-round.ts';
 
 /** What the connection itself shows of the other side. */
 export interface Peer {

@@ -1,14 +1,15 @@
 import { ManualClock, SeededRandom } from '../../base/index.ts';
 import type { Node, NodeDescription, NodeId, Task } from '../../model/index.ts';
+import { nextTurn } from '../../replication/index.ts';
+import { MemoryLog, settle } from '../../replication/testing.ts';
 import { type AgentConnection, type AgentMessage, type ManagerMessage, memoryPair } from '../../rpc/index.ts';
 import type { Store } from '../../store/index.ts';
 import { type ClusterInput, cluster, put, write } from '../../store/testing.ts';
 import { Admission } from '../membership/index.ts';
-import { DirectProposer, MemoryLog, settle } from '../testing.ts';
-import { nextTurn } from '../turns.ts';
+import { DirectProposer } from '../testing.ts';
 import { Dispatcher } from './dispatcher.ts';
+import { UnheldNodes } from './liveness/unowned-nodes.ts';
 import type { Peer } from './options.ts';
-import { UnheldNodes } from './unheld-nodes.ts';
 
 /** For tests: a dispatcher on a store without a log, and agents that note what they hear. */
 

@@ -2,10 +2,10 @@ import { expect, test, vi } from 'vitest';
 import { SeededRandom } from '../../base/index.ts';
 import { certificateFacts, newSigningRequest } from '../../ca/index.ts';
 import { clusterWithRoot } from '../../ca/testing.ts';
+import { settle } from '../../replication/testing.ts';
 import type { AgentMessage } from '../../rpc/index.ts';
 import { write } from '../../store/testing.ts';
 import { description, node, setUp } from '../dispatcher/testing.ts';
-import { settle } from '../testing.ts';
 import { Admission } from './admission.ts';
 
 type Join = Extract<AgentMessage, { kind: 'join' }>;

@@ -10,10 +10,10 @@ import {
   peerOf,
   rucheVersionOf,
 } from '../../model/index.ts';
+import type { ManagerLog } from '../../replication/index.ts';
 import { type AgentMessage, type ManagerMessage, RefusalLog, type RemoteManager } from '../../rpc/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import type { Proposer } from '../proposer.ts';
-import type { ManagerLog } from '../turns.ts';
 
 /** Each change of the cluster's settings meanwhile takes one. */
 const MAX_ATTEMPTS = 10;

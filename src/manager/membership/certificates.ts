@@ -1,9 +1,9 @@
 import { type Clock, messageOf, Refusal, Unavailable } from '../../base/index.ts';
 import { type CertificateFacts, certificateSeen, certify, type Rate, RateLimit, trustedRoots } from '../../ca/index.ts';
 import type { Cluster, Node, NodeId } from '../../model/index.ts';
+import type { ManagerLog } from '../../replication/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import type { Proposer } from '../proposer.ts';
-import type { ManagerLog } from '../turns.ts';
 
 /** The node changes with every heartbeat that changes its state: so often it is read again. */
 const MAX_ATTEMPTS = 10;

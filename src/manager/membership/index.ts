@@ -2,5 +2,5 @@
 
 export { Admission, type AdmissionOptions } from './admission.ts';
 export { Certificates, type NewCertificate } from './certificates.ts';
-export { MemberKeeper } from './member-keeper.ts';
+export { MemberKeeper } from './member-reconciler.ts';
 export { RemoteManagers } from './remote-managers.ts';

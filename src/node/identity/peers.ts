@@ -1,7 +1,7 @@
 import { type Clock, messageOf, type Random } from '../../base/index.ts';
 import { clientOptions, type StoredIdentity, shownByPeer } from '../../ca/index.ts';
-import type { ManagerLog } from '../../manager/index.ts';
 import type { NodeId } from '../../model/index.ts';
+import type { ManagerLog } from '../../replication/index.ts';
 import {
   type Judge,
   nodeTwin,

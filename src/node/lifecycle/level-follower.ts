@@ -1,6 +1,7 @@
 import { messageOf } from '../../base/index.ts';
-import type { Manager, ManagerLog } from '../../manager/index.ts';
+import type { Manager } from '../../manager/index.ts';
 import type { ClusterInternal } from '../../model/index.ts';
+import type { ManagerLog } from '../../replication/index.ts';
 import type { Member } from './member-file.ts';
 
 interface Notes {

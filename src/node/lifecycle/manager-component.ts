@@ -1,8 +1,7 @@
 import { type Cancel, type Clock, type Instant, messageOf } from '../../base/index.ts';
-import { PeerNews } from '../../daemon/log-thread/known-peers.ts';
-import { LogThread } from '../../daemon/log-thread/log-thread.ts';
 import { type AskManager, epochAfter, type Manager, startManager } from '../../manager/index.ts';
 import type { NodeId } from '../../model/index.ts';
+import { LogThread, PeerNews } from '../../replication/index.ts';
 import { networksKnown, type Peers, type RemoteManager } from '../../rpc/index.ts';
 import type { Commit, Transaction } from '../../store/index.ts';
 import type { MemberContext } from '../context.ts';
@@ -183,6 +182,7 @@ function startThread(
   const { dataKey, olderDataKeys = [] } = identity.keys;
   const { nodeId, isSurvivor = false, listenHost: host, listenPort: port } = member;
   return LogThread.start({
+    entryPoint: new URL('./raft-thread-main.ts', import.meta.url),
     nodeId,
     clusterId: identity.facts.clusterId,
     isFounder: first !== undefined,

@@ -1,15 +1,9 @@
 import { type Agent, type AgentLog, createAgent } from '../../../src/agent/index.ts';
 import type { Clock, Random } from '../../../src/base/index.ts';
 import { createLoops, serviceLoops } from '../../../src/control/index.ts';
-import {
-  LogServer,
-  localLine,
-  type Manager,
-  startManager,
-  type ToLog,
-  type ToStore,
-} from '../../../src/manager/index.ts';
+import { type Manager, startManager } from '../../../src/manager/index.ts';
 import { type NodeRole, type TaskId, taskIdOf } from '../../../src/model/index.ts';
+import { LogServer, localLine, type ToLog, type ToStore } from '../../../src/replication/index.ts';
 import type { Transaction } from '../../../src/store/index.ts';
 import { openLog, type WriteAheadLog } from '../../../src/wal/index.ts';
 import { clockOf, Process, type Timeline } from '../virtual/index.ts';

@@ -1,6 +1,6 @@
 import type { Cancel, Random } from '../../../src/base/index.ts';
-import type { MemberLane, MemberListener, MemberTransport } from '../../../src/manager/index.ts';
 import type { NodeId } from '../../../src/model/index.ts';
+import type { MemberLane, MemberListener, MemberTransport } from '../../../src/replication/index.ts';
 import { ms, type Process, type Timeline } from '../virtual/index.ts';
 import { Channel } from './channel.ts';
 import type { Link } from './link.ts';

@@ -1,0 +1,152 @@
+import { expect, test } from 'vitest';
+import type { TaskId, TaskState } from '../../../model/index.ts';
+import { settle } from '../../../replication/testing.ts';
+import { onNode1, setUp } from '../testing.ts';
+
+test('reports of all agents share one proposal and are acknowledged when it is committed', async () => {
+  const { store, join, proposer } = setUp({ ...onNode1 });
+  const [one, two] = [await join('node1'), await join('node2')];
+  proposer.entries.length = 0;
+  proposer.mood = 'held';
+  const send = (agent: typeof one, batch: number, taskId: string, State: TaskState) =>
+    agent.send({
+      kind: 'statuses',
+      sessionId: agent.joined,
+      batch,
+      statuses: [{ taskId: taskId as TaskId, status: { State, Message: 'm', Timestamp: '2026-01-01T00:00:00Z' } }],
+    });
+  send(one, 1, 'b', 'accepted');
+  await settle();
+  send(one, 2, 'b', 'preparing');
+  send(one, 3, 'b', 'running');
+  send(two, 1, 'd', 'complete');
+  await settle();
+  expect(one.take()).toEqual([]);
+  proposer.release();
+  await settle();
+  expect(one.take()).toEqual(['ack 1']);
+  expect(store.get('task', 'b')?.Status.State).toBe('accepted');
+  proposer.release();
+  await settle();
+  expect(one.take()).toEqual(['ack 2', 'ack 3']);
+  expect(two.take()).toEqual(['ack 1']);
+  expect(store.get('task', 'b')?.Status.State).toBe('running');
+  expect(store.get('task', 'd')?.Status.State).toBe('complete');
+  expect(proposer.entries).toEqual([1, 2]);
+});
+
+test('a report of another node, of a task that is gone or not assigned yet, or of an earlier state changes nothing and is acknowledged', async () => {
+  const { store, join, log } = setUp(onNode1);
+  const agent = await join('node1');
+  const before = store.index;
+  agent.send({
+    kind: 'statuses',
+    sessionId: agent.joined,
+    batch: 1,
+    statuses: [
+      { taskId: 'd' as TaskId, status: { State: 'failed', Message: 'm', Timestamp: '2026-01-02T03:04:05Z' } },
+      { taskId: 'c' as TaskId, status: { State: 'running', Message: 'm', Timestamp: '2026-01-02T03:04:05Z' } },
+      { taskId: 'gone' as TaskId, status: { State: 'failed', Message: 'm', Timestamp: '2026-01-02T03:04:05Z' } },
+      { taskId: 'a' as TaskId, status: { State: 'preparing', Message: 'm', Timestamp: '2026-01-02T03:04:05Z' } },
+      { taskId: 'b' as TaskId, status: { State: 'orphaned', Message: 'm', Timestamp: '2026-01-02T03:04:05Z' } },
+    ],
+  });
+  await settle();
+  expect(agent.take()).toEqual(['ack 1']);
+  expect([...store.list('task')].every(({ Internal }) => Internal.Revision <= before)).toBe(true);
+  expect(log.events.filter((event) => event.includes('refused'))).toEqual([
+    'warn status refused: the task is of another node',
+  ]);
+});
+
+test('reports that can not be written wait for the disk, unacknowledged', async () => {
+  const { store, join, proposer, clock, log } = setUp(onNode1);
+  const agent = await join('node1');
+  proposer.mood = 'refused';
+  agent.send({
+    kind: 'statuses',
+    sessionId: agent.joined,
+    batch: 1,
+    statuses: [{ taskId: 'a' as TaskId, status: { State: 'failed', Message: 'm', Timestamp: '2026-01-02T03:04:05Z' } }],
+  });
+  await settle();
+  expect(agent.take()).toEqual([]);
+  expect(log.events).toContain('warn task statuses not written');
+  proposer.mood = 'good';
+  clock.advance(1_000);
+  await settle();
+  expect(agent.take()).toEqual(['ack 1']);
+  expect(store.get('task', 'a')).toMatchObject({ Status: { State: 'failed' }, Internal: { AppliedAt: 1_000 } });
+});
+
+test('while nothing can be written, reports of ended sessions do not pile up: their agents send them again', async () => {
+  const { store, join, proposer, clock } = setUp(onNode1);
+  const send = (agent: Awaited<ReturnType<typeof join>>, batch: number, taskId: string) =>
+    agent.send({
+      kind: 'statuses',
+      sessionId: agent.joined,
+      batch,
+      statuses: [
+        { taskId: taskId as TaskId, status: { State: 'failed', Message: 'm', Timestamp: '2026-01-02T03:04:05Z' } },
+      ],
+    });
+  const first = await join('node1');
+  proposer.mood = 'refused';
+  send(first, 1, 'a');
+  await settle();
+  send(first, 2, 'b');
+  await settle();
+  const second = await join('node1');
+  proposer.mood = 'good';
+  clock.advance(1_000);
+  await settle();
+  expect(store.get('task', 'a')?.Status.State).toBe('failed');
+  expect(store.get('task', 'b')?.Status.State).toBe('assigned');
+  send(second, 1, 'b');
+  await settle();
+  expect(second.take()).toContain('ack 1');
+  expect(store.get('task', 'b')?.Status.State).toBe('failed');
+});
+
+test('a task reaches a state once: later news of the same state do not make it younger', async () => {
+  const { store, join, clock } = setUp(onNode1);
+  const agent = await join('node1');
+  const report = async (batch: number, State: TaskState, Message: string) => {
+    agent.send({
+      kind: 'statuses',
+      sessionId: agent.joined,
+      batch,
+      statuses: [{ taskId: 'b' as TaskId, status: { State, Message, Timestamp: '2026-01-02T03:04:05Z' } }],
+    });
+    await settle();
+    return store.get('task', 'b');
+  };
+  clock.advance(1_000);
+  expect(await report(1, 'running', 'started')).toMatchObject({ Internal: { AppliedAt: 1_000 } });
+  clock.advance(1_000);
+  expect(await report(2, 'running', 'healthy')).toMatchObject({
+    Status: { Message: 'healthy' },
+    Internal: { AppliedAt: 1_000 },
+  });
+  expect(await report(3, 'failed', 'exited')).toMatchObject({ Internal: { AppliedAt: 2_000 } });
+});
+
+test('an agent that floods is turned away', async () => {
+  const { join, proposer } = setUp(onNode1);
+  const agent = await join('node1');
+  proposer.mood = 'held';
+  for (let batch = 1; batch <= 17; batch++)
+    agent.send({ kind: 'statuses', sessionId: agent.joined, batch, statuses: [] });
+  const last = () => agent.heard.at(-1);
+  agent.send({
+    kind: 'statuses',
+    sessionId: agent.joined,
+    batch: 99,
+    statuses: Array(5_001).fill({
+      taskId: 'a',
+      status: { State: 'running', Message: 'm', Timestamp: '2026-01-02T03:04:05Z' },
+    }),
+  });
+  await settle(40);
+  expect(last()).toMatchObject({ kind: 'sessionEnded', reason: 'more statuses than a session may send at once' });
+});

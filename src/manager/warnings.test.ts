@@ -1,0 +1,35 @@
+import { expect, test } from 'vitest';
+import type { Network, NodeRange } from '../model/index.ts';
+import { MemoryLog } from '../replication/testing.ts';
+import { Store } from '../store/index.ts';
+import { nodeObject, put, write } from '../store/testing.ts';
+import { noteOverlaps } from './warnings.ts';
+
+test('the log names node, route and network when a machine gets a route over one, and not again', () => {
+  const store = new Store();
+  const log = new MemoryLog();
+  store.onCommit((commit) => noteOverlaps(commit, store, log));
+  const network = (count: number): Network => ({
+    ID: `network${count}` as Network['ID'],
+    Version: { Index: 0 },
+    CreatedAt: '',
+    UpdatedAt: '',
+    Spec: { Name: `web${count}` },
+    Allocated: { IPAM: { Config: [{ Subnet: `10.0.${count}.0/24` }] } },
+    Internal: { Revision: 0 },
+  });
+  const node = (...Ranges: readonly NodeRange[]) => ({
+    ...nodeObject(),
+    Description: { Hostname: 'host1', Internal: { Ranges } },
+  });
+  const route: NodeRange = { Prefix: '10.0.0.0/16', Kind: 'route', Interface: 'tun0' };
+  for (let count = 1; count <= 7; count++) write(store, [{ kind: 'put', table: 'network', object: network(count) }]);
+  write(store, [put('node', node())]);
+  expect(log.events).toEqual([]);
+  write(store, [put('node', node(route))]);
+  write(store, [put('node', node({ ...route }))]);
+  expect(log.events).toEqual(['warn node overlaps networks']);
+  expect(log.facts).toMatchObject([{ nodeId: nodeObject().ID, node: 'host1', count: 7 }]);
+  expect(log.facts[0]?.overlaps).toHaveLength(5);
+  expect(log.facts[0]?.overlaps).toContain('route 10.0.0.0/16 of tun0 over web1 (10.0.1.0/24)');
+});

@@ -1,0 +1,27 @@
+import { newOverlaps } from '../control/index.ts';
+import type { ManagerLog } from '../replication/index.ts';
+import type { Commit, View } from '../store/index.ts';
+
+/** Networks that one event of the log names at most. */
+const MAX_NAMED = 5;
+
+/**
+ * Tells the log when a machine comes to have an address or route of its own that lies over the subnet of a network that is there:
+ * containers in that network do not reach what is behind it. Nobody is refused anything for it, and nothing is moved: which of the two
+ * has to give way is for a person to decide.
+ */
+export function noteOverlaps({ changes }: Commit, view: View, log: ManagerLog): void {
+  for (const { table, before, after } of changes) {
+    if (table !== 'node' || after?.Description?.Internal === before?.Description?.Internal || after === undefined)
+      continue;
+    const found = newOverlaps(view, before, after);
+    if (found.length === 0) continue;
+    const overlaps = found
+      .slice(0, MAX_NAMED)
+      .map(({ network, subnet, what }) => `${what} over ${network} (${subnet})`);
+    log.warn(
+      { nodeId: after.ID, node: after.Description?.Hostname, overlaps, count: found.length },
+      'node overlaps networks',
+    );
+  }
+}

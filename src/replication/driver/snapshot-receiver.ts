@@ -1,0 +1,125 @@
+import { type Clock, messageOf, Refusal, Unavailable } from '../../base/index.ts';
+import type { ChunkMessage, Snapshot } from '../../raft/index.ts';
+import type { WriteAheadLog } from '../../wal/index.ts';
+import type { StateMachine } from '../replicated-log.ts';
+import type { ManagerLog } from '../runtime.ts';
+import { Rest } from './disk-backoff.ts';
+import { markOf } from './records.ts';
+
+/** For the next chunk, ms: the largest takes half a minute at 1 Mbit/s. Its leader may be gone, and the next one have entries to send instead. */
+export const ARRIVAL_PATIENCE_MS = 120_000;
+
+export interface SnapshotReceiverOptions {
+  readonly wal: WriteAheadLog;
+  readonly machine: StateMachine;
+  readonly clock: Clock;
+  readonly log: ManagerLog;
+  /** Resolves when the disk and the state machine have all that they were given before. */
+  readonly settled: () => Promise<void>;
+  readonly onStored: (chunk: ChunkMessage) => void;
+  /** The state machine holds the snapshot, and so does the disk. */
+  readonly onInstalled: (snapshot: Snapshot) => void;
+  readonly onRefused: () => void;
+  readonly onFailed: (error: unknown) => void;
+}
+
+/** A snapshot that arrives, chunk by chunk. */
+class Arrival {
+  readonly snapshot: Snapshot;
+  #waiting: ChunkMessage[] = [];
+  #wake: () => void = () => undefined;
+  isGivenUp = false;
+  last: ChunkMessage | undefined;
+
+  constructor(snapshot: Snapshot) {
+    this.snapshot = snapshot;
+  }
+
+  push(chunk: ChunkMessage): void {
+    this.#waiting.push(chunk);
+    this.#wake();
+  }
+
+  giveUp(): void {
+    this.isGivenUp = true;
+    this.#wake();
+  }
+
+  /** The chunks, each told to be stored when the next is asked for. */
+  async *chunks({ clock, onStored, onRefused, settled }: SnapshotReceiverOptions): AsyncGenerator<Uint8Array> {
+    while (this.last === undefined) {
+      const chunk = this.#waiting.shift();
+      if (this.isGivenUp) throw new Unavailable('snapshot-gone', { index: this.snapshot.index });
+      if (chunk === undefined) {
+        const cancel = clock.after(ARRIVAL_PATIENCE_MS, () => {
+          if (this.isGivenUp || this.#waiting.length > 0) return;
+          this.giveUp();
+          onRefused();
+        });
+        await new Promise<void>((resolve) => {
+          this.#wake = resolve;
+        });
+        cancel();
+        continue;
+      }
+      yield chunk.bytes;
+      if (chunk.isLast) this.last = chunk;
+      else onStored(chunk);
+    }
+    await settled();
+  }
+}
+
+/** Takes a leader's snapshot: onto the disk as it arrives, then in place of the log, then in place of the state. */
+export class SnapshotReceiver {
+  readonly #options: SnapshotReceiverOptions;
+  #arrival: Arrival | undefined;
+  #installing: Promise<void> = Promise.resolve();
+  readonly #rest: Rest;
+
+  constructor(options: SnapshotReceiverOptions) {
+    this.#options = options;
+    this.#rest = new Rest(options.clock);
+  }
+
+  take(chunks: readonly ChunkMessage[]): void {
+    for (const chunk of chunks) {
+      if (chunk.number === 0) this.#begin(chunk.snapshot);
+      this.#arrival?.push(chunk);
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#arrival?.giveUp();
+    this.#rest.end();
+    await this.#installing;
+  }
+
+  #begin(snapshot: Snapshot): void {
+    this.#arrival?.giveUp();
+    const arrival = new Arrival(snapshot);
+    this.#arrival = arrival;
+    this.#installing = this.#installing.then(() => this.#install(arrival));
+  }
+
+  async #install(arrival: Arrival): Promise<void> {
+    const { wal, machine, log, onStored, onInstalled, onRefused, onFailed } = this.#options;
+    const { snapshot } = arrival;
+    const { index } = snapshot;
+    try {
+      await wal.installSnapshot(markOf(snapshot), arrival.chunks(this.#options));
+      await machine.restore(snapshot, wal.readSnapshot(index));
+      log.info({ index }, 'snapshot installed');
+      onInstalled(snapshot);
+      if (arrival.last !== undefined) onStored(arrival.last);
+    } catch (error) {
+      if (arrival.isGivenUp && error instanceof Refusal && error.code === 'snapshot-gone') return;
+      if (error instanceof Refusal && error.code === 'log-disk-full') {
+        log.warn({ index, error: messageOf(error) }, 'snapshot not installed');
+        // Told at once, the leader would send it again for each chunk that is still on its way, and each time more of them.
+        await this.#rest.take();
+        onRefused();
+      } else onFailed(error);
+    }
+  }
+}

@@ -1,0 +1,19 @@
+/**
+ * Runs Raft for a manager and applies the committed entries to its store.
+ * - `driver/` connects the pure Raft core to the WAL, the network and the clock.
+ * - `ipc/` is the protocol between the driver and the store, which run on different threads.
+ * - `thread/` hosts the driver and the node's cluster port on a worker thread, so that a busy store does not delay heartbeats.
+ */
+export { isStalled, TICK_MS } from './driver/raft-driver.ts';
+export type { MemberLane, MemberListener, MemberTransport } from './driver/transport.ts';
+export { LinkedLog, openLinkedLog } from './ipc/client.ts';
+export { localLine } from './ipc/local-channel.ts';
+export type { StoreLine, ToLog, ToStore } from './ipc/messages.ts';
+export { LogServer } from './ipc/server.ts';
+export type { Leadership, MemberLog, ReplicatedLog } from './replicated-log.ts';
+export { type ManagerLog, type NextTurn, nextTurn } from './runtime.ts';
+export type { SnapshotWishes } from './snapshotter.ts';
+export { StoreMachine } from './state-machine.ts';
+export { PeerNews } from './thread/peer-tracker.ts';
+export { LogThread } from './thread/raft-thread.ts';
+export { type RaftPeersOptions, runLogThread } from './thread/worker.ts';
