@@ -1,6 +1,6 @@
 // A swarm of one node on the simulated engine, in a process of its own: what its event loop shows is the daemon's share.
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import { noTaskNetwork } from '../../src/agent/index.ts';
+import { noNetwork } from '../../src/agent/index.ts';
 import { createApi } from '../../src/api/index.ts';
 import { Refusal } from '../../src/base/index.ts';
 import { parseConfiguration } from '../../src/daemon/configuration.ts';
@@ -24,7 +24,7 @@ const refuse = () => Promise.reject(new Refusal('page-not-found'));
 const node: NodeEngine = {
   engine,
   archives: engine,
-  network: noTaskNetwork,
+  network: noNetwork,
   passage: { takes: () => false, upgrades: () => false, serve: refuse, serveUpgrade: refuse },
   info: { info: async () => ({}) as never },
   components: [],

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { Refusal } from '../base/index.ts';
 import type { NetworkId, TaskId } from '../model/index.ts';
 import { AgentWorld, complete, increment, task, template, worldWith } from './agent-world.ts';
-import { noTaskNetwork } from './dependencies.ts';
+import { noNetwork } from './dependencies.ts';
 import { decodeState } from './state/format.ts';
 
 describe('ends of the process', () => {
@@ -49,7 +49,7 @@ describe('ends of the process', () => {
     const namespaces = new Set(['t1', 't2'] as TaskId[]);
     let isDying = true;
     const release = async (id: TaskId) => void (isDying || namespaces.delete(id));
-    const network = { ...noTaskNetwork, list: async () => [...namespaces], release };
+    const network = { ...noNetwork, tasks: { ...noNetwork.tasks, list: async () => [...namespaces], release } };
     const world = await worldWith(['t1', 't2'], { agent: { network } });
     await world.pass(3000);
     world.engine.container('web.1.t1')?.end(1);

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { NetworkId, TaskId } from '../model/index.ts';
 import { AgentWorld, complete, fence, IMAGE, increment, NODE, task, template, worldWith } from './agent-world.ts';
-import { noTaskNetwork } from './dependencies.ts';
+import { type DataPlane, noNetwork } from './dependencies.ts';
 
 describe('the way of a task', () => {
   test('from assigned to running, with its statuses in order and the container named and labelled', async () => {
@@ -177,9 +177,16 @@ describe('assignments', () => {
 describe('networks', () => {
   const NetworksAttachments = [{ Network: 'demo' as NetworkId, Addresses: ['10.0.1.3/24'] }];
 
+  const idleDataPlane: DataPlane = {
+    update: () => undefined,
+    applied: () => Promise.resolve(),
+    leave: () => Promise.resolve(),
+    close: () => undefined,
+  };
+
   test('assignments are acknowledged once the kernel has their networks', async () => {
     const { promise, resolve } = Promise.withResolvers<void>();
-    const network = { ...noTaskNetwork, know: () => undefined, known: () => promise };
+    const network = { ...noNetwork, dataPlane: { ...idleDataPlane, applied: () => promise } };
     const world = await worldWith(['t1'], { agent: { network } });
     await world.pass(1000);
     expect(world.manager.kinds('applied')).toEqual([]);
@@ -189,8 +196,8 @@ describe('networks', () => {
   });
 
   test('a task in networks goes on until balancers leave it out; where the engine gives none it stops at once', async () => {
-    for (const know of [() => undefined, undefined]) {
-      const network = { ...noTaskNetwork, ...(know !== undefined && { know }) };
+    for (const dataPlane of [idleDataPlane, undefined]) {
+      const network = { ...noNetwork, dataPlane };
       const world = new AgentWorld({ agent: { network } });
       const balanced = { ...task('t1'), NetworksAttachments };
       world.manager.assign(complete(1, [balanced]));
@@ -198,7 +205,7 @@ describe('networks', () => {
       await world.pass(3000);
       world.manager.assign(increment(1, 2, { tasks: [{ ...balanced, DesiredState: 'shutdown' }] }));
       await world.pass(1000);
-      expect(world.running()).toHaveLength(know === undefined ? 0 : 1);
+      expect(world.running()).toHaveLength(dataPlane === undefined ? 0 : 1);
       world.manager.withdraw('t1');
       await world.pass(1000);
       expect(world.running()).toEqual([]);

@@ -11,13 +11,7 @@ import {
 import type { RemoteManager, Transport } from '../rpc/index.ts';
 import { EngineFollower } from './container/engine-watcher.ts';
 import { withDeadline } from './deadline.ts';
-import {
-  type AgentLog,
-  type AgentStateStorage,
-  noTaskNetwork,
-  type TaskFiles,
-  type TaskNetwork,
-} from './dependencies.ts';
+import { type AgentLog, type AgentNetwork, type AgentStateStorage, noNetwork, type TaskFiles } from './dependencies.ts';
 import { type FetchImage, ImageShelf } from './images/image-puller.ts';
 import { taskLogs } from './logs/task-logs.ts';
 import { HeldPayloads } from './session/payload-cache.ts';
@@ -34,6 +28,7 @@ const DESCRIBE_TIMEOUT_MS = 5000;
 /** `leave` waits so long for tasks to stop by themselves, then removes their containers by force, ms. Swarm: 15 s for all. */
 const LEAVE_TIMEOUT_MS = 60_000;
 const FORCED_REMOVE_TIMEOUT_MS = 30_000;
+const REMOVE_NETWORKS_TIMEOUT_MS = 30_000;
 
 export interface AgentOptions {
   readonly nodeId: NodeId;
@@ -48,7 +43,7 @@ export interface AgentOptions {
   readonly transport: Transport;
   readonly state: AgentStateStorage;
   readonly files: TaskFiles;
-  readonly network?: TaskNetwork;
+  readonly network?: AgentNetwork;
   /** What the engine can't know of the node, e.g. TLSInfo; laid over its description, which it is given. */
   readonly describeMore?: (described: NodeDescription) => Partial<NodeDescription>;
   readonly hostPathExists?: (path: string) => Promise<boolean>;
@@ -106,7 +101,7 @@ class NodeAgent implements Agent {
   #description: NodeDescription | undefined;
 
   constructor(options: AgentOptions) {
-    const { bootId, clock, engine, files, log, nodeId, random } = options;
+    const { bootId, clock, engine, files, log, network = noNetwork, nodeId, random } = options;
     this.#options = options;
     this.#queue = new WorkQueue(engine.startParallelism, clock);
     const source = () => this.#worker.state;
@@ -125,7 +120,7 @@ class NodeAgent implements Agent {
       clock,
       queue: this.#queue,
       images: this.#images,
-      network: options.network ?? noTaskNetwork,
+      network: network.tasks,
       describe: async (signal) => this.#description ?? this.#describe(signal),
       hostPathExists: options.hostPathExists,
     });
@@ -135,6 +130,7 @@ class NodeAgent implements Agent {
       clock,
       log,
       runner: this.#runner,
+      dataPlane: network.dataPlane,
       files,
       payloads,
       outbox: this.#outbox,
@@ -174,7 +170,7 @@ class NodeAgent implements Agent {
     this.#stopping.abort(new Unavailable('agent-stopped'));
     this.#worker.stop();
     await Promise.all([...this.#running, this.#sessions, this.#images.close()]);
-    this.#options.network?.close?.();
+    this.#options.network?.dataPlane?.close();
     await this.#saver.close();
   }
 
@@ -193,7 +189,8 @@ class NodeAgent implements Agent {
     // A stop in between would leave the namespaces of the last tasks behind, and no later daemon knows of them.
     await this.#runner.allReleased();
     try {
-      await this.#runner.leaveNetworks(this.#stopping.signal);
+      const removal = { ...limit, what: 'removing the networks of the swarm', timeoutMs: REMOVE_NETWORKS_TIMEOUT_MS };
+      await withDeadline(clock, removal, async () => this.#options.network?.dataPlane?.leave());
     } catch (error) {
       log.error({ reason: messageOf(error) }, 'networks left behind');
     }
@@ -230,7 +227,7 @@ class NodeAgent implements Agent {
 
   #openSessions(): Promise<void> {
     // People see such a port with its service.
-    this.#options.network?.onKeptPorts?.(() => this.checkDescription());
+    this.#options.network?.status.onPortConflictsChanged(() => this.checkDescription());
     const { address, bootId, clock, log, nodeId, onRemoved, onSession, onTold, random, transport } = this.#options;
     const sessions = new Sessions({
       nodeId,
@@ -245,9 +242,9 @@ class NodeAgent implements Agent {
       fence: () => this.#worker.fence,
       assign: (assignments) => this.#worker.assign(assignments),
       inForce: async (signal) => {
-        const known = this.#runner.networksKnown();
+        const applied = this.#options.network?.dataPlane?.applied();
         await this.#worker.durable(signal);
-        await known;
+        await applied;
       },
       onWithdrawn: (tasks) => this.#worker.withdrawn(tasks),
       readLogs: (taskId, options, signal) => this.logs(taskId, options, signal),

@@ -1,6 +1,7 @@
 import type { ContainerEndpoint, JoinedNetwork } from '../engine/index.ts';
 import type { NetworkFact, NetworkId, NodeEnd, NodeId, PortConfig, TaskId, TunnelKey } from '../model/index.ts';
 import type { AssignedTask } from '../rpc/index.ts';
+import type { Asking } from './container/dns-config.ts';
 
 /** Where the agent logs: events with fields. A pino logger is one. */
 export interface AgentLog {
@@ -23,14 +24,22 @@ export interface TaskPlace {
   readonly linked?: Promise<void>;
 }
 
-/** The network namespaces of tasks. Both calls are idempotent; what fails throws and is tried again. */
+/** The embedded DNS server that resolves service names for tasks. */
+export interface TaskDns {
+  readonly address: string;
+  /** Whether containers query the server themselves, or the engine's own resolver forwards to it. */
+  readonly mode: Asking;
+}
+
+/** Sets up and removes the networking of individual tasks. All calls are idempotent, and the agent retries a call that fails. */
 export interface TaskNetwork {
-  /** Where tasks in networks of the cluster ask for names; absent: as the engine says. */
-  readonly nameServer?: string;
+  /** `undefined` if tasks use the engine's DNS configuration. */
+  readonly dns: TaskDns | undefined;
   /**
-   * Makes the task's namespace unless it is there and gives its place, the same each time; `undefined` = the engine's own network and ports. Resolves when
-   * the task is in its networks, and `ports` of the node lead to it, or will as soon as `linked` says so. Rejects with a `Refusal` where another has one of them, and soon after
-   * `signal` aborts: what was made until then is there until `release`.
+   * Creates the task's sandbox unless it exists. Resolves when the task is attached to its networks and `ports` are published, or will be once
+   * `linked` resolves. Rejects if a port is in use, and soon after `signal` aborts; anything created so far remains until `release`.
+   *
+   * @returns The same sandbox on every call, or `undefined` if the engine provides the task's network and ports.
    */
   prepare(
     taskId: TaskId,
@@ -38,36 +47,64 @@ export interface TaskNetwork {
     ports: readonly PortConfig[],
     signal: AbortSignal,
   ): Promise<TaskPlace | undefined>;
-  /** Tasks can be in no overlay network. */
-  readonly lacksNetworks?: true;
-  /** How the engine is to connect the container of a task, where it does that itself. Absent: tasks get a namespace. */
-  endpoints?(task: Pick<AssignedTask, 'ServiceID' | 'NetworksAttachments'>): readonly ContainerEndpoint[];
-  /** Takes it away; also when there is none. */
+  /** The endpoints that the engine must connect the container to. Empty if the container joins a prepared namespace instead. */
+  endpoints(task: Pick<AssignedTask, 'ServiceID' | 'NetworksAttachments'>): readonly ContainerEndpoint[];
+  /** Removes the task's sandbox, if it has one. */
   release(taskId: TaskId): Promise<void>;
-  /** All that the node knows of its networks, as soon as it does and whenever that changed; the map is live. Absent: there are none. */
-  know?(facts: ReadonlyMap<string, NetworkFact>, nodeId: NodeId): void;
-  /** Resolves when the kernel holds all that `know` was told before this call. */
-  known?(): Promise<void>;
-  /** The networks in which the node has addresses of its own, by what `know` was told. */
-  readonly ends?: () => readonly NodeEnd[];
-  /** The keys by which other nodes reach this one in encrypted networks; absent where it can be in none. */
-  tunnelKeys?(): readonly TunnelKey[] | undefined;
-  /** Ports such as `tcp/22` that all nodes publish but this one: programs of its machine have them. */
-  keptPorts?(): readonly string[];
-  /** From now on this one alone hears when they have changed. */
-  onKeptPorts?(listener: () => void): void;
-  /** Takes away all that there is of networks, for a node that leaves the cluster: its tasks are gone. */
-  leave?(): Promise<void>;
-  /** Ends this process's part; networks stay as they are. */
-  close?(): void;
-  /** Tasks of this node that have one, also those that an earlier process made and nobody knows any more. Absent: none outlives a process. */
-  list?(): Promise<readonly TaskId[]>;
+  /** The tasks that have a namespace on this node, including namespaces that an earlier process left behind. */
+  list(): Promise<readonly TaskId[]>;
 }
 
-/** For engines that bring their own network. */
-export const noTaskNetwork: TaskNetwork = {
-  prepare: () => Promise.resolve(undefined),
-  release: () => Promise.resolve(),
+/** Programs the cluster's networks and load balancers into this node's kernel. */
+export interface DataPlane {
+  /** Sets the desired state. The agent calls this with the first assignments and after every change. The map is live, not a copy. */
+  update(facts: ReadonlyMap<string, NetworkFact>, nodeId: NodeId): void;
+  /** Resolves when the kernel reflects every earlier call to `update`. */
+  applied(): Promise<void>;
+  /** Removes all networks when the node leaves the cluster. The node's tasks must already be removed. */
+  leave(): Promise<void>;
+  /** Stops reconciling and leaves the networks in place. */
+  close(): void;
+}
+
+/** Read-only network state for the node's description and the API. */
+export interface NetworkStatus {
+  readonly supportsOverlay: boolean;
+  /** The networks in which the node itself has addresses. */
+  nodeEndpoints(): readonly NodeEnd[];
+  /** The node's WireGuard public keys, or `undefined` if it does not support encrypted networks. */
+  tunnelKeys(): readonly TunnelKey[] | undefined;
+  /** Ingress ports, such as `tcp/22`, that this node cannot publish because a process on the host uses them. */
+  portConflicts(): readonly string[];
+  /** Sets the listener for changes to `portConflicts`, replacing the previous listener. */
+  onPortConflictsChanged(listener: () => void): void;
+}
+
+/** The networking that a container runtime provides to the agent. */
+export interface AgentNetwork {
+  readonly tasks: TaskNetwork;
+  /** `undefined` if the node has no load balancers. Tasks then stop without waiting for their endpoints to drain. */
+  readonly dataPlane: DataPlane | undefined;
+  readonly status: NetworkStatus;
+}
+
+/** Leaves all networking to the engine. */
+export const noNetwork: AgentNetwork = {
+  tasks: {
+    dns: undefined,
+    prepare: () => Promise.resolve(undefined),
+    endpoints: () => [],
+    release: () => Promise.resolve(),
+    list: () => Promise.resolve([]),
+  },
+  dataPlane: undefined,
+  status: {
+    supportsOverlay: true,
+    nodeEndpoints: () => [],
+    tunnelKeys: () => undefined,
+    portConflicts: () => [],
+    onPortConflictsChanged: () => undefined,
+  },
 };
 
 /** A secret or config as one task is to see it. */

@@ -13,8 +13,11 @@ export { MemoryTaskFiles } from './container/memory-task-files.ts';
 export { pause } from './deadline.ts';
 export {
   type AgentLog,
+  type AgentNetwork,
   type AgentStateStorage,
-  noTaskNetwork,
+  type DataPlane,
+  type NetworkStatus,
+  noNetwork,
   type TaskFile,
   type TaskFiles,
   type TaskNetwork,

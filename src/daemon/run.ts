@@ -139,7 +139,7 @@ async function start(
       }),
     },
     passage: node.passage,
-    nodeEnds: node.network.ends,
+    nodeEnds: node.network.status.nodeEndpoints,
     timeRequest: measures.timeRequest,
   });
   started.push({ what: 'api', stop: () => api.close() });

@@ -4,14 +4,16 @@ import type { ContainerInspect } from '../../engine/index.ts';
 import type { TaskId } from '../../model/index.ts';
 import { AgentWorld, complete, task, template, worldWith } from '../agent-world.ts';
 import { portsMadeWith } from '../container/host-ports.ts';
-import type { TaskNetwork, TaskPlace } from '../dependencies.ts';
+import { noNetwork, type TaskNetwork, type TaskPlace } from '../dependencies.ts';
+
+const networkWith = (tasks: Partial<TaskNetwork>) => ({ ...noNetwork, tasks: { ...noNetwork.tasks, ...tasks } });
 
 test('a namespace whose making was given up is taken away once it is made', async () => {
   const made = Promise.withResolvers<TaskPlace>();
   const calls: string[] = [];
   const world = await worldWith(['a'], {
     agent: {
-      network: {
+      network: networkWith({
         prepare: async (taskId) => {
           calls.push(`prepare ${taskId}`);
           const place = await made.promise;
@@ -21,7 +23,7 @@ test('a namespace whose making was given up is taken away once it is made', asyn
         release: async (taskId) => {
           calls.push(`release ${taskId}`);
         },
-      },
+      }),
     },
   });
   await world.pass(1_000);
@@ -38,7 +40,7 @@ test('a namespace whose making was given up is taken away once it is made', asyn
 
 test('a preparation that waits for what will not come ends when its task is not wanted, and its namespace goes', async () => {
   const there = new Set<string>();
-  const network: TaskNetwork = {
+  const network = networkWith({
     prepare: (taskId, _networks, _ports, signal) => {
       there.add(taskId);
       return new Promise((_, reject) => {
@@ -48,7 +50,7 @@ test('a preparation that waits for what will not come ends when its task is not 
     release: async (taskId) => {
       there.delete(taskId);
     },
-  };
+  });
   const world = await worldWith(['a'], { agent: { network } });
   await world.pass(1_000);
   expect([...there]).toEqual(['a']);
@@ -91,13 +93,13 @@ test('a removal asks the engine for a stop and a removal and nothing else, and w
 test('a namespace whose release is under way is not released a second time', async () => {
   const released = Promise.withResolvers<void>();
   let releases = 0;
-  const network = {
+  const network = networkWith({
     prepare: async () => ({ path: '/run/netns/a', ports: [] }),
     release: () => {
       releases += 1;
       return released.promise;
     },
-  };
+  });
   const world = await worldWith(['a'], { agent: { network } });
   await world.pass(3_000);
   world.manager.assign(complete(2, [task('a', 'remove')]));
@@ -114,7 +116,7 @@ describe('networks that an earlier process left', () => {
   /** A node whose namespaces outlive its agent. */
   function kept(...left: string[]) {
     const there = new Set(left);
-    const network: TaskNetwork = {
+    const network = networkWith({
       prepare: async (taskId) => {
         there.add(taskId);
         return { path: `/run/netns/${taskId}`, ports: [] };
@@ -123,7 +125,7 @@ describe('networks that an earlier process left', () => {
         there.delete(taskId);
       },
       list: async () => [...there] as TaskId[],
-    };
+    });
     return { there, network };
   }
 
@@ -158,13 +160,13 @@ describe('networks that an earlier process left', () => {
 
 test('a task on the network of its machine has no namespace of its own', async () => {
   const prepared: string[] = [];
-  const network = {
+  const network = networkWith({
     prepare: async (taskId: TaskId) => {
       prepared.push(taskId);
       return { path: '/run/netns/a', ports: [] };
     },
     release: async () => undefined,
-  };
+  });
   const world = new AgentWorld({ agent: { network } });
   world.manager.assign(complete(1, [task('a')], [template({}, { Networks: [{ Target: 'host' }] })]));
   await world.start();
@@ -176,13 +178,13 @@ test('a task on the network of its machine has no namespace of its own', async (
 
 test('a container is told which ports of its node lead to it, also those that the node chose', async () => {
   const asked: unknown[] = [];
-  const network: TaskNetwork = {
+  const network = networkWith({
     prepare: async (_taskId, _networks, ports) => {
       asked.push(...ports);
       return { path: '/run/netns/a', ports: ports.map((port) => ({ ...port, PublishedPort: 40_000 })) };
     },
     release: async () => undefined,
-  };
+  });
   const port = { Protocol: 'tcp', TargetPort: 80, PublishMode: 'host' } as const;
   const world = new AgentWorld({ agent: { network } });
   world.manager.assign(complete(1, [task('a')], [{ ...template(), EndpointSpec: { Ports: [port] } }]));
@@ -199,10 +201,10 @@ test('a task whose link fails says why, and its container is started once there 
   const link = async () => {
     if (isBroken) throw new Unavailable('network-program-failed', { command: 'nft', why: 'not found' });
   };
-  const network: TaskNetwork = {
+  const network = networkWith({
     prepare: async () => ({ path: '/run/netns/a', ports: [], linked: link() }),
     release: async () => undefined,
-  };
+  });
   const world = await worldWith(['a'], { agent: { network } });
   await world.pass(5_000);
   expect(world.manager.statusOf('a')).toMatchObject({ State: 'starting', Err: expect.stringContaining('not found') });
@@ -227,7 +229,7 @@ test('a container that only lists show is stopped all the same', async () => {
 
 test('ports that the node leads to a container beside its engine are known by the engine’s list alone', async () => {
   const ports = [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: 40_123, PublishMode: 'host' }] as const;
-  const network: TaskNetwork = { prepare: async () => ({ ports }), release: async () => undefined };
+  const network = networkWith({ prepare: async () => ({ ports }), release: async () => undefined });
   const world = await worldWith(['a'], { agent: { network } });
   await world.pass(1_000);
   const asListed = world.engine

@@ -2,10 +2,8 @@ import { messageOf, Refusal, Unavailable } from '../../base/index.ts';
 import type { ContainerCreate, ContainerInspect, Engine } from '../../engine/index.ts';
 import {
   type ContainerId,
-  type NetworkFact,
   type NetworkId,
   type NodeDescription,
-  type NodeId,
   type PortConfig,
   payloadFiles,
   TASK_ID_LABEL,
@@ -89,28 +87,6 @@ export class StepRunner {
     }
   }
 
-  /** What the node knows of its networks has changed. */
-  knowNetworks(facts: ReadonlyMap<string, NetworkFact>, nodeId: NodeId): void {
-    this.#options.network.know?.(facts, nodeId);
-  }
-
-  /** Resolves when the kernel holds all of that. */
-  async networksKnown(): Promise<void> {
-    await this.#options.network.known?.();
-  }
-
-  /** Whether this node's tasks are in networks of the cluster, whose balancers lead to them. */
-  get hasBalancers(): boolean {
-    return this.#options.network.know !== undefined;
-  }
-
-  /** The node leaves the cluster, and has no tasks any more. */
-  leaveNetworks(signal: AbortSignal): Promise<void> {
-    const { clock, network } = this.#options;
-    const limit = { what: 'removing the networks of the swarm', timeoutMs: NETWORK_TIMEOUT_MS, signal };
-    return withDeadline(clock, limit, async () => network.leave?.());
-  }
-
   /** Takes the task's namespace away. Who asks while that is under way waits for the same, unless it may be made once more after it. */
   releaseNetwork(taskId: TaskId, signal: AbortSignal): Promise<void> {
     const underWay = this.#releases.get(taskId);
@@ -128,7 +104,7 @@ export class StepRunner {
   async sweepNetworks(isNeeded: (taskId: TaskId) => boolean, signal: AbortSignal): Promise<readonly TaskId[]> {
     const { clock, network } = this.#options;
     const limit = { what: 'listing the networks of tasks', timeoutMs: NETWORK_TIMEOUT_MS, signal };
-    const listed = await withDeadline(clock, limit, async () => (await network.list?.()) ?? []);
+    const listed = await withDeadline(clock, limit, () => network.list());
     const left = listed.filter((taskId) => !isNeeded(taskId));
     for (const taskId of left) await this.releaseNetwork(taskId, signal);
     return left;
@@ -194,7 +170,7 @@ export class StepRunner {
     signal: AbortSignal,
   ): Promise<ContainerFacts> {
     const { clock, engine, network } = this.#options;
-    const endpoints = network.endpoints?.(subject.task) ?? [];
+    const endpoints = network.endpoints(subject.task);
     const options = {
       ...(place?.path !== undefined && { networkNamespace: place.path }),
       ...(place?.addresses !== undefined && { addresses: place.addresses }),
@@ -217,17 +193,15 @@ export class StepRunner {
   }
 
   #named(task: AssignedTask, create: ContainerCreate, place: TaskPlace | undefined): ContainerCreate {
-    const { nameServer, endpoints } = this.#options.network;
+    const { dns } = this.#options.network;
     const { HostConfig = {} } = create;
     // Of networks in which neither cluster nor node gave an address it knows no names, and there is no way to it.
     const ofNode = place?.linked === undefined ? (place?.networks ?? []).flatMap(({ addresses }) => addresses) : [];
     const addresses = [...(task.NetworksAttachments ?? []).flatMap(({ Addresses }) => Addresses), ...ofNode];
     // Who is in no network reaches name servers of his own by himself.
     const isAlone = place?.linked !== undefined && HostConfig.Dns === undefined;
-    if (nameServer === undefined || !(addresses.length > 0 || isAlone)) return create;
-    // An engine that connects containers answers them itself.
-    const asking = endpoints === undefined ? 'directly' : 'through the engine';
-    return { ...create, HostConfig: askingForServices(HostConfig, addresses, nameServer, asking) };
+    if (dns === undefined || !(addresses.length > 0 || isAlone)) return create;
+    return { ...create, HostConfig: askingForServices(HostConfig, addresses, dns.address, dns.mode) };
   }
 
   #start({ task, template, container }: StepSubject, signal: AbortSignal): Promise<ContainerFacts | undefined> {

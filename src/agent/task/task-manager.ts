@@ -4,7 +4,7 @@ import { type ContainerId, compareStates, isTerminal, type NodeId, type TaskId }
 import type { AssignedTask, Assignments, Fence } from '../../rpc/index.ts';
 import { KnownContainers } from '../container/container-index.ts';
 import { Looks } from '../container/inspector.ts';
-import type { AgentLog, TaskFiles } from '../dependencies.ts';
+import type { AgentLog, DataPlane, TaskFiles } from '../dependencies.ts';
 import { HeldAssignments } from '../session/assignment-cache.ts';
 import type { HeldPayloads } from '../session/payload-cache.ts';
 import { isPlacedAnew } from '../session/reconcile.ts';
@@ -30,6 +30,7 @@ export interface WorkerOptions {
   readonly clock: Clock;
   readonly log: AgentLog;
   readonly runner: StepRunner;
+  readonly dataPlane: DataPlane | undefined;
   readonly files: TaskFiles;
   readonly payloads: HeldPayloads;
   readonly outbox: StatusOutbox;
@@ -108,7 +109,7 @@ export class Worker {
 
   #tellNetworks(): void {
     const facts = this.#held.takeNews();
-    if (facts !== undefined) this.#options.runner.knowNetworks(facts, this.#options.nodeId);
+    if (facts !== undefined) this.#options.dataPlane?.update(facts, this.#options.nodeId);
   }
 
   /** The tasks of this node as they are now; a live view. */
@@ -253,7 +254,7 @@ export class Worker {
 
   #begin(task: AssignedTask, isRestored = false): void {
     const template = this.#held.templateOf(task);
-    const policy = taskPolicy(task, template, this.#options.runner.hasBalancers);
+    const policy = taskPolicy(task, template, this.#options.dataPlane !== undefined);
     const machine = newTask({ desired: task.DesiredState, status: task.Status, policy });
     const entry: TaskEntry = { task, isRestored, template, machine, giveUp: undefined, cancelAlarm: undefined };
     if (isTerminal(task.Status.State)) this.#remains.endedBefore(task.ID);

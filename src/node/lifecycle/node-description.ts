@@ -1,4 +1,4 @@
-import type { TaskNetwork } from '../../agent/index.ts';
+import type { AgentNetwork } from '../../agent/index.ts';
 import type { Configuration } from '../../daemon/configuration.ts';
 import {
   type DataPath,
@@ -16,7 +16,7 @@ export interface MoreOfNode {
   readonly version: string;
   /** Where it listens, or would, as a manager. */
   readonly managerAddress: string | undefined;
-  readonly network: Pick<TaskNetwork, 'tunnelKeys' | 'keptPorts' | 'lacksNetworks'>;
+  readonly network: Pick<AgentNetwork, 'status'>;
   readonly dataPath?: DataPath;
 }
 
@@ -31,8 +31,8 @@ export function withInternal(
   described: Partial<NodeDescription>,
   { version, managerAddress: ManagerAddr, network, dataPath: DataPath }: MoreOfNode,
 ): Partial<NodeDescription> {
-  const TunnelKeys = network.tunnelKeys?.();
-  const KeptPorts = network.keptPorts?.().slice(0, MOST_KEPT_PORTS) ?? [];
+  const TunnelKeys = network.status.tunnelKeys();
+  const KeptPorts = network.status.portConflicts().slice(0, MOST_KEPT_PORTS);
   return {
     ...described,
     Internal: {
@@ -42,7 +42,7 @@ export function withInternal(
       Ruche: rucheVersion(version),
       ...(TunnelKeys !== undefined && { TunnelKeys }),
       ...(KeptPorts.length > 0 && { KeptPorts }),
-      ...(network.lacksNetworks && { LacksNetworks: true }),
+      ...(!network.status.supportsOverlay && { LacksNetworks: true }),
     },
   };
 }

@@ -4,7 +4,7 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import type { TaskNetwork } from '../../agent/index.ts';
+import { noNetwork, type TaskNetwork } from '../../agent/index.ts';
 import type { ResolvedInit } from '../../api/index.ts';
 import { type Clock, Refusal } from '../../base/index.ts';
 import { parseConfiguration } from '../../daemon/configuration.ts';
@@ -36,7 +36,8 @@ beforeEach(async () => {
 afterEach(() => rm(stateDirectory, { recursive: true, force: true }));
 
 function open(clock: Clock = systemClock()): Promise<SwarmNode> {
-  const network: TaskNetwork = {
+  const tasks: TaskNetwork = {
+    ...noNetwork.tasks,
     prepare: async (taskId) => {
       namespaces.add(taskId);
       return { path: `/run/netns/${taskId}`, ports: [] };
@@ -48,7 +49,7 @@ function open(clock: Clock = systemClock()): Promise<SwarmNode> {
   const node: NodeEngine = {
     engine,
     archives: engine,
-    network,
+    network: { ...noNetwork, tasks },
     passage: {
       takes: () => false,
       upgrades: () => false,

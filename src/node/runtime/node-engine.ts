@@ -1,4 +1,4 @@
-import type { TaskNetwork } from '../../agent/index.ts';
+import type { AgentNetwork } from '../../agent/index.ts';
 import type { EngineInfoPort, EnginePassage } from '../../api/index.ts';
 import type { Clock, Random } from '../../base/index.ts';
 import type { Configuration } from '../../daemon/configuration.ts';
@@ -16,7 +16,7 @@ export interface NodeEngine {
   /** What `docker info` and `docker version` say of it. */
   readonly info: Pick<EngineInfoPort, 'info' | 'watchEvents'>;
   readonly components: ReadonlyArray<{ readonly Name: string; readonly Version: string }>;
-  readonly network: TaskNetwork;
+  readonly network: AgentNetwork;
   /** Told whom to ask for containers that are started by hand on networks of the cluster, while the node is a member of one. */
   readonly useAttachments?: (port: AttachmentPort | undefined) => void;
   /** Told when the daemon begins in no swarm: no agent will speak of networks, and what is left of them goes. */

@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import type { NetworkStatus } from '../../agent/index.ts';
 import { type Clock, Unavailable } from '../../base/index.ts';
 import { tproxyProbe } from '../../diagnostics/index.ts';
 import {
@@ -51,6 +52,7 @@ export interface OpenNetworksOptions {
 
 export interface OpenNetworks {
   readonly networks: NodeNetworks;
+  readonly status: NetworkStatus;
   readonly kernel: NetworkKernel;
   /** Where tasks ask for names. */
   readonly nameServer: string;
@@ -101,7 +103,14 @@ export function openNetworks({
   const hasTproxy = tproxyProbe({ run: (command, input = '') => runOnText(command, input), clock, log });
   const shells = { namespaces, kernel, hold, watch, firewall, keeper, hasTproxy, lacksNft };
   const networks = new NodeNetworks({ owner, publishAddresses, ...shells, reached, left, tunnelKeys, clock, log });
-  return { networks, kernel, nameServer: NAME_SERVER, run: runOnText, list };
+  const status: NetworkStatus = {
+    supportsOverlay: !lacksNft,
+    nodeEndpoints: () => networks.ends(),
+    tunnelKeys: () => tunnelKeys?.told,
+    portConflicts: () => networks.keptPorts,
+    onPortConflictsChanged: (listener) => networks.onKeptPorts(listener),
+  };
+  return { networks, status, kernel, nameServer: NAME_SERVER, run: runOnText, list };
 }
 
 /** What this machine reaches by itself, in CIDR form. */

@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { noNetwork } from '../../agent/index.ts';
 import { TOOL_ENVIRONMENT } from '../../engine/embedded/index.ts';
 import type { Engine } from '../../engine/index.ts';
 import type { NetworkFact } from '../../model/index.ts';
@@ -31,21 +32,28 @@ export function relayedNetworks(options: RelayedNetworksOptions): DockerNetworks
   let told: ReadonlyMap<string, NetworkFact> = new Map();
   return {
     network: {
-      lacksNetworks: true,
-      prepare: async (_taskId, networks) => {
-        requireNoOverlay(told, networks, why);
-        return undefined;
+      tasks: {
+        ...noNetwork.tasks,
+        prepare: async (_taskId, networks) => {
+          requireNoOverlay(told, networks, why);
+          return undefined;
+        },
       },
-      release: () => Promise.resolve(),
-      know: (facts, nodeId) => {
-        told = facts;
-        ports.know(facts, nodeId);
+      dataPlane: {
+        update: (facts, nodeId) => {
+          told = facts;
+          ports.know(facts, nodeId);
+        },
+        applied: () => ports.known(),
+        leave: () => ports.leave(),
+        close: () => ports.close(),
       },
-      known: () => ports.known(),
-      keptPorts: () => ports.keptPorts,
-      onKeptPorts: (listener) => ports.onKeptPorts(listener),
-      leave: () => ports.leave(),
-      close: () => ports.close(),
+      status: {
+        ...noNetwork.status,
+        supportsOverlay: false,
+        portConflicts: () => ports.keptPorts,
+        onPortConflictsChanged: (listener) => ports.onKeptPorts(listener),
+      },
     },
     useAttachments: () => undefined,
     noteNoSwarm: () => undefined,

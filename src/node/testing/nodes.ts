@@ -1,7 +1,7 @@
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { noTaskNetwork } from '../../agent/index.ts';
+import { noNetwork } from '../../agent/index.ts';
 import type { ResolvedInit, ResolvedJoin } from '../../api/index.ts';
 import { assert, Refusal, Unavailable } from '../../base/index.ts';
 import { parseConfiguration } from '../../daemon/configuration.ts';
@@ -43,7 +43,7 @@ export class TestNodes {
     const node: NodeEngine = {
       engine,
       archives: engine,
-      network: noTaskNetwork,
+      network: noNetwork,
       passage: { takes: () => false, upgrades: () => false, serve: nothing, serveUpgrade: nothing },
       info: { info: nothing },
       components: [],

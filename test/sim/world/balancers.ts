@@ -1,4 +1,4 @@
-import { noTaskNetwork, type TaskNetwork } from '../../../src/agent/index.ts';
+import { type AgentNetwork, noNetwork } from '../../../src/agent/index.ts';
 import type { Random } from '../../../src/base/index.ts';
 import type { NetworkFact, TaskId } from '../../../src/model/index.ts';
 import { between, type Micros, ms, type Process } from '../virtual/index.ts';
@@ -21,20 +21,24 @@ export class Balancers {
     process: Process,
     random: Random,
     noteFacts: (facts: ReadonlyMap<string, NetworkFact>) => void,
-  ): TaskNetwork {
+  ): AgentNetwork {
     let held = Promise.resolve();
     return {
-      ...noTaskNetwork,
-      know: (facts) => {
-        noteFacts(facts);
-        held = new Promise((resolve) => {
-          process.after(between(random, LAG), () => {
-            this.chosen = servingOf(facts.values());
-            resolve();
+      ...noNetwork,
+      dataPlane: {
+        update: (facts) => {
+          noteFacts(facts);
+          held = new Promise((resolve) => {
+            process.after(between(random, LAG), () => {
+              this.chosen = servingOf(facts.values());
+              resolve();
+            });
           });
-        });
+        },
+        applied: () => held,
+        leave: () => Promise.resolve(),
+        close: () => undefined,
       },
-      known: () => held,
     };
   }
 }

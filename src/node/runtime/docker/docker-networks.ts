@@ -1,4 +1,4 @@
-import { portsBesideEngine, type TaskNetwork } from '../../../agent/index.ts';
+import { type AgentNetwork, type DataPlane, portsBesideEngine, type TaskNetwork } from '../../../agent/index.ts';
 import type { NameServerFor } from '../../../api/proxy/index.ts';
 import { messageOf } from '../../../base/index.ts';
 import type { Log } from '../../../daemon/log.ts';
@@ -25,7 +25,7 @@ export interface DockerNetworksOptions extends Omit<OpenNetworksOptions, 'left' 
 }
 
 export interface DockerNetworks {
-  readonly network: TaskNetwork;
+  readonly network: AgentNetwork;
   readonly useAttachments: NonNullable<NodeEngine['useAttachments']>;
   readonly noteNoSwarm: NonNullable<NodeEngine['noteNoSwarm']>;
   /**
@@ -41,7 +41,7 @@ export interface DockerNetworks {
 export async function dockerNetworks(options: DockerNetworksOptions): Promise<DockerNetworks> {
   const { owner, engine, connection, plugin, clock, log } = options;
   const tunnelKeys = await openTunnelKeys(options);
-  const { networks, nameServer, run, list } = openNetworks({
+  const { networks, nameServer, status, run, list } = openNetworks({
     ...options,
     tunnelKeys,
     // Who is in no network is on the engine's own, which publishes the ports.
@@ -81,8 +81,8 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
     const fact = told.get(`${network} service ${service}`);
     return fact?.Kind === 'service' ? fact.Names.flatMap((name) => [name, `tasks.${name}`]) : [];
   };
-  const network: TaskNetwork = {
-    nameServer,
+  const tasks: TaskNetwork = {
+    dns: { address: nameServer, mode: 'through the engine' },
     prepare: async (taskId, ids, wanted, signal) => {
       if (ids.length === 0) return undefined;
       await networks.joined(taskId, ids, signal);
@@ -99,7 +99,10 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
       }),
     // The engine takes the link away with the container.
     release: (taskId) => networks.unpublish(taskId),
-    know: (facts, nodeId) => {
+    list: () => Promise.resolve([]),
+  };
+  const dataPlane: DataPlane = {
+    update: (facts, nodeId) => {
       told = facts;
       networks.know(facts, nodeId);
       handRun.look();
@@ -108,11 +111,7 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
       if (!isTold || before.some((id) => !facts.has(id))) void onEngine.removeOthers(isNeeded);
       isTold = true;
     },
-    known: () => networks.known(),
-    ends: () => networks.ends(),
-    tunnelKeys: () => tunnelKeys?.told,
-    keptPorts: () => networks.keptPorts,
-    onKeptPorts: (listener) => networks.onKeptPorts(listener),
+    applied: () => networks.known(),
     leave: async () => {
       told = new Map();
       isTold = true;
@@ -123,14 +122,14 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
     close: () => networks.close(),
   };
   return {
-    network,
+    network: { tasks, dataPlane, status },
     useAttachments: (port) => {
       attachments = port;
       if (port === undefined) return;
       const ids = async () => (await onEngine.list()).keys();
       void startMissed({ connection, driver: owner, networks: ids, clock, log, signal: closing.signal });
     },
-    noteNoSwarm: () => network.know?.(new Map(), '' as NodeId),
+    noteNoSwarm: () => dataPlane.update(new Map(), '' as NodeId),
     nameServerFor: async (names) => {
       // The cluster is asked for what the engine does not have itself: local containers need no manager.
       const find = async (name: string) => ((await onEngine.isEngines(name)) ? undefined : attachments?.find(name));

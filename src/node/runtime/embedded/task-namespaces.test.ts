@@ -17,7 +17,7 @@ const id = 'abcdefghijklmnopqrstuvwxy';
 
 test('only namespaces of this owner’s tasks are listed', async () => {
   const there = [`ruche-${id}`, `ruche-0123456789ab-${id}`, 'ruche-docker-e2e-x1', 'ruche-lab', id, 'other'];
-  const listed = (owner: string) => taskNamespaces({ ...options, owner, list: async () => there }).list?.();
+  const listed = (owner: string) => taskNamespaces({ ...options, owner, list: async () => there }).tasks.list();
   expect(await listed('ruche')).toEqual([id]);
   expect(await listed('ruche-0123456789ab')).toEqual([id as TaskId]);
   expect(await listed('ruche-000000000000')).toEqual([]);

@@ -1,4 +1,4 @@
-import { portsOf, type TaskNetwork } from '../../../agent/index.ts';
+import { type AgentNetwork, type DataPlane, portsOf, type TaskNetwork } from '../../../agent/index.ts';
 import { messageOf } from '../../../base/index.ts';
 import { isId, type NetworkFact, type TaskId } from '../../../model/index.ts';
 import { aloneTasks, DeviceLinks, type NodeBridges } from '../../../network/index.ts';
@@ -14,7 +14,7 @@ export interface TaskNamespacesOptions extends Omit<OpenNetworksOptions, 'left'>
 }
 
 /** A network namespace of its own for each task, joined to the task's networks. */
-export function taskNamespaces({ engine, configNetworks, bridges, ...options }: TaskNamespacesOptions): TaskNetwork {
+export function taskNamespaces({ engine, configNetworks, bridges, ...options }: TaskNamespacesOptions): AgentNetwork {
   const prefix = `${options.owner}-`;
   const listTasks = async () => {
     const ours = (await list()).filter((name) => name.startsWith(prefix)).map((name) => name.slice(prefix.length));
@@ -35,11 +35,13 @@ export function taskNamespaces({ engine, configNetworks, bridges, ...options }: 
     ]);
     return { alone, ...ports, promised };
   };
-  const { networks, nameServer, kernel, run, list } = openNetworks({ ...options, left });
+  const { networks, nameServer, status, kernel, run, list } = openNetworks({ ...options, left });
   const namespaces = async () => (await listTasks()).map((id) => prefix + id);
   let told: ReadonlyMap<string, NetworkFact> = new Map();
   const deviceLinks = new DeviceLinks({ run, kernel, namespaces });
-  return {
+  const tasks: TaskNetwork = {
+    // Only firewall rules route queries to the DNS server.
+    dns: options.lack === undefined ? { address: nameServer, mode: 'directly' } : undefined,
     prepare: async (taskId, ids, ...more) => {
       if (options.lack !== undefined) requireNoOverlay(told, ids, options.lack);
       await bridges.confirm(taskId);
@@ -60,7 +62,11 @@ export function taskNamespaces({ engine, configNetworks, bridges, ...options }: 
       return place;
     },
     release: (taskId) => networks.release(taskId),
-    know: (facts, nodeId) => {
+    endpoints: () => [],
+    list: listTasks,
+  };
+  const dataPlane: DataPlane = {
+    update: (facts, nodeId) => {
       told = bridges.complete(facts, nodeId);
       networks.know(told, nodeId);
       bridges
@@ -69,15 +75,9 @@ export function taskNamespaces({ engine, configNetworks, bridges, ...options }: 
           options.log.warn({ error: messageOf(error) }, 'addresses in bridges not written down'),
         );
     },
-    known: () => networks.known(),
-    ends: () => networks.ends(),
-    tunnelKeys: () => options.tunnelKeys?.told,
-    keptPorts: () => networks.keptPorts,
-    onKeptPorts: (listener) => networks.onKeptPorts(listener),
+    applied: () => networks.known(),
     leave: () => networks.leave(),
     close: () => networks.close(),
-    // Rules alone lead questions to it.
-    ...(options.lack === undefined ? { nameServer } : { lacksNetworks: true }),
-    list: listTasks,
   };
+  return { tasks, dataPlane, status };
 }
