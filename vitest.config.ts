@@ -1,5 +1,5 @@
 import { defineConfig } from 'vitest/config';
-import { keeperProgram, logThreadProgram } from './tools/bundle.ts';
+import { bundleHelpers } from './tools/bundle.ts';
 
 const shared = {
   pool: 'threads',
@@ -22,10 +22,7 @@ export default defineConfig({
     projects: [
       {
         // As in the bundle: from its sources each of these threads would load hundreds of files.
-        define: {
-          LOG_THREAD_PROGRAM: JSON.stringify(await logThreadProgram()),
-          KEEPER_PROGRAM: JSON.stringify(await keeperProgram()),
-        },
+        define: { BUNDLED_HELPERS: JSON.stringify(await bundleHelpers()) },
         test: {
           ...shared,
           name: 'unit',

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { chmod, mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { type BuildOptions, build, type Plugin } from 'esbuild';
+import { type BundledHelpers, HELPER_ENTRIES } from '../src/os/index.ts';
 
 /** First version of Node.js that Ruche runs on. */
 const NODE_MAJOR = 24;
@@ -48,17 +49,21 @@ const common = {
 /** Makes a program the text of a function, as `withCompiledCode` takes it. */
 const asFunction = { banner: { js: '(function(require,bundleUrl){' }, footer: { js: '})' } };
 
-/** The program of the thread that runs a manager's log: a fifth of all, so that it begins at once. */
-export async function logThreadProgram(plugins: Plugin[] = []): Promise<string> {
-  const contents = "import './src/node/lifecycle/raft-thread-main.ts';";
-  return withCompiledCode('ruche-log', await programOf(contents, { plugins, ...asFunction }), 'require');
-}
-
-/** The program of the process that keeps a node's names and ports, and a name for it. */
-export async function keeperProgram(plugins: Plugin[] = []): Promise<{ readonly text: string; readonly id: string }> {
-  const contents = "import { runKeeper } from './src/network/netd/run.ts'; void runKeeper();";
-  const text = await programOf(contents, { plugins });
-  return { text, id: idOf(text) };
+/** Compiles each helper into a separate script, so that it loads only the code that it uses and starts quickly. */
+export async function bundleHelpers(plugins: Plugin[] = []): Promise<BundledHelpers> {
+  const helpers = Object.entries(HELPER_ENTRIES).map(async ([name, entry]) => {
+    const { outputFiles } = await build({
+      ...common,
+      ...asFunction,
+      entryPoints: [join(import.meta.dirname, '..', entry)],
+      plugins: [partsOfUndici, ...plugins],
+      // A helper runs from text, so it has no URL.
+      define: { 'import.meta.url': 'undefined' },
+    });
+    const text = outputFiles[0]?.text ?? '';
+    return [name, { id: idOf(text), text: await withCompiledCode(`ruche-${name}`, text, 'require') }];
+  });
+  return Object.fromEntries(await Promise.all(helpers));
 }
 
 /**
@@ -66,7 +71,6 @@ export async function keeperProgram(plugins: Plugin[] = []): Promise<{ readonly 
  * map from the places of its stack traces to the sources. Plugins are for tests, which make other versions.
  */
 export async function bundle(outfile: string, plugins: Plugin[] = []): Promise<void> {
-  const [logThread, keeper] = await Promise.all([logThreadProgram(plugins), keeperProgram(plugins)]);
   const { outputFiles } = await build({
     ...common,
     ...asFunction,
@@ -75,8 +79,7 @@ export async function bundle(outfile: string, plugins: Plugin[] = []): Promise<v
     plugins: [partsOfUndici, ...plugins],
     define: {
       'import.meta.url': 'bundleUrl',
-      LOG_THREAD_PROGRAM: JSON.stringify(logThread),
-      KEEPER_PROGRAM: JSON.stringify(keeper),
+      BUNDLED_HELPERS: JSON.stringify(await bundleHelpers(plugins)),
       // Where it is defined, undici leaves out its second parser of HTTP, an experiment.
       esbuildDetection: 'true',
     },
@@ -96,17 +99,10 @@ export async function bundle(outfile: string, plugins: Plugin[] = []): Promise<v
 
 /** A program that holds another as text, and runs it with the code that was compiled for it before; `given` are its arguments. */
 async function withCompiledCode(name: string, text: string, given: string): Promise<string> {
-  const loader = await programOf("export { load } from './tools/compiled-code.ts';", {
-    format: 'iife',
-    globalName: 'loader',
-  });
+  const entryPoints = [join(import.meta.dirname, 'compiled-code.ts')];
+  const { outputFiles } = await build({ ...common, entryPoints, format: 'iife', globalName: 'loader' });
+  const loader = outputFiles[0]?.text ?? '';
   return `${loader}loader.load(${JSON.stringify({ name, id: idOf(text), text })})(${given});\n`;
-}
-
-async function programOf(contents: string, options: Omit<BuildOptions, 'write'>): Promise<string> {
-  const stdin = { contents, resolveDir: join(import.meta.dirname, '..') };
-  const { outputFiles } = await build({ ...common, ...options, stdin });
-  return outputFiles[0]?.text ?? '';
 }
 
 function idOf(text: string): string {

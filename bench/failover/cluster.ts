@@ -8,11 +8,11 @@ import {
   killHosts,
   type Lab,
   pathsOf,
-  processesWith,
   raiseLab,
   removeLab,
   restartHosts,
 } from '../../src/lab/index.ts';
+import { findByArgument } from '../../src/os/index.ts';
 import { ensureImage } from '../lifecycle/busybox.ts';
 import { Client } from '../lifecycle/client.ts';
 import { serviceSpec } from '../lifecycle/workload.ts';
@@ -93,7 +93,7 @@ export class FragileCluster {
 
   /** Keeps a host's daemon from running, with all its threads. */
   async stall(host: Host, forMs: number): Promise<void> {
-    const daemons = await processesWith(pathsOf(this.#lab, host).configuration);
+    const daemons = await findByArgument(pathsOf(this.#lab, host).configuration);
     if (daemons.length === 0) throw new Error(`no daemon runs on ${host.name}`);
     for (const pid of daemons) process.kill(pid, 'SIGSTOP');
     await delay(forMs);

@@ -3,10 +3,14 @@ import { type FSWatcher, watch } from 'node:fs';
 import { mkdir, readdir, readFile, readlink, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Launcher } from '../../src/engine/embedded/host/launcher.ts';
+import { bundleHelpers } from '../../tools/bundle.ts';
 import type { Floor } from './api-cases.ts';
 import { ControlGroups, endBundles } from './bundles.ts';
 import { inParallel } from './pool.ts';
 import { stopSignal } from './workload.ts';
+
+// The baseline uses the compiled launcher, as the daemon does. Run from source, the launcher is larger and forks more slowly.
+Object.assign(globalThis, { BUNDLED_HELPERS: await bundleHelpers() });
 
 /** Containers made, and ended, at once, where two processors do most a second; see docs/benchmarks.md. */
 const BEST_CREATES = 4;

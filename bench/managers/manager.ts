@@ -57,7 +57,6 @@ export async function beginManager(start: ManagerStart): Promise<Begun> {
     },
   );
   const thread = await LogThread.start({
-    entryPoint: new URL('../../src/node/lifecycle/raft-thread-main.ts', import.meta.url),
     nodeId: node.ID,
     clusterId: cluster.ID,
     isFounder,

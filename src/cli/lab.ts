@@ -1,4 +1,3 @@
-import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
 import type { Command } from 'commander';
@@ -6,12 +5,9 @@ import { assert, Refusal } from '../base/index.ts';
 import { readConfiguration } from '../daemon/index.ts';
 import {
   type DaemonSource,
-  fileOf,
   findLab,
   followLab,
-  HOLDER,
   type Host,
-  holdPublishedPorts,
   hostCommand,
   hostOf,
   hostsOf,
@@ -34,6 +30,7 @@ import {
   roleOf,
   statesOf,
 } from '../lab/index.ts';
+import { spawn } from '../os/index.ts';
 import { DEFAULT_LAB, formatLab, labGreeting, Progress } from './lab-text.ts';
 import { aliasOfRuche, ownCommand } from './own-command.ts';
 
@@ -111,10 +108,6 @@ export function registerLab(program: Command): void {
     .description('start hosts that are down, with what they had; all of them without a name')
     .option(...which)
     .action(start);
-  lab.command(`${HOLDER} <file>`, { hidden: true }).action(async (file: string) => {
-    const held = (await listLabs()).find((each) => fileOf(each) === file);
-    if (held !== undefined) await holdPublishedPorts(held);
-  });
   lab
     .command('restart [hosts...]')
     .description('restart daemons one after the other, with this version of Ruche, while containers run on')

@@ -1,4 +1,3 @@
-import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { readFile, realpath } from 'node:fs/promises';
 import { release } from 'node:os';
@@ -13,6 +12,7 @@ import { openDocker } from '../node/runtime/docker/docker.ts';
 import { openEmbedded } from '../node/runtime/embedded/embedded.ts';
 import type { EngineContext, NodeEngine } from '../node/runtime/node-engine.ts';
 import { lockState } from '../node/state-lock.ts';
+import { execOutput } from '../os/index.ts';
 import type { Configuration } from './configuration.ts';
 import { splitAddressOrPort } from './listen-address.ts';
 import { tcpListeners } from './listeners.ts';
@@ -210,7 +210,7 @@ function untilSignal(log: Log): Promise<void> {
 /** Tells an init system that asked for it; others are not there to be told. */
 function tellReady(log: Log): void {
   if (process.env.NOTIFY_SOCKET === undefined) return;
-  execFile('systemd-notify', ['--ready'], (error) => {
-    if (error !== null) log.warn({ reason: error.message }, 'systemd-notify failed');
-  });
+  execOutput('systemd-notify', ['--ready']).catch((error: unknown) =>
+    log.warn({ reason: messageOf(error) }, 'systemd-notify failed'),
+  );
 }

@@ -1,7 +1,9 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { Refusal } from '../base/index.ts';
+import { ExecError, execOutput } from '../os/index.ts';
 import type { Batch } from './plan/network.ts';
+
+/** Listings of a host's firewall can be large. */
+const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 
 /** Runs one batch; rejects with what the program said when it fails. */
 export async function runBatch({ program, namespace, text }: Batch): Promise<void> {
@@ -22,15 +24,10 @@ function commandOf(program: Batch['program'], namespace: string | undefined): re
 
 /** Runs a short program to its end; gives what it wrote. */
 export async function runCommand([program = '', ...args]: readonly string[], input = ''): Promise<string> {
-  const child = spawn(program, args, { stdio: ['pipe', 'pipe', 'pipe'] });
-  const [written, said]: [string[], string[]] = [[], []];
-  child.stdout.on('data', (text) => written.push(String(text)));
-  child.stderr.on('data', (text) => said.push(String(text)));
-  // One that ends without reading its input says why by itself.
-  child.stdin.on('error', () => undefined);
-  child.stdin.end(input);
-  const [status, signal]: unknown[] = await once(child, 'close');
-  if (status === 0) return written.join('');
-  const why = said.join('').trim() || `it ended with ${String(status ?? signal)}`;
-  throw new Refusal('lab-command-failed', { command: [program, ...args].join(' '), why });
+  try {
+    return await execOutput(program, args, { input, maxOutputBytes: MAX_OUTPUT_BYTES });
+  } catch (cause) {
+    if (!(cause instanceof ExecError)) throw cause;
+    throw new Refusal('lab-command-failed', { command: cause.command, why: cause.reason, cause });
+  }
 }

@@ -1,9 +1,9 @@
-import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { mkdir, open, readFile, rm, writeFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Refusal } from '../base/index.ts';
 import { askApi } from '../client/index.ts';
+import { type ChildProcess, spawn } from '../os/index.ts';
 import { hostCommand, hostConfiguration } from './plan/daemon.ts';
 import type { Host, Lab } from './plan/lab.ts';
 import { pathsOf } from './plan/names.ts';

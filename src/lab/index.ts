@@ -18,14 +18,12 @@ export {
   restartHosts,
   statesOf,
 } from './lab.ts';
-export { requireMachine } from './prerequisites.ts';
 export { hostCommand } from './plan/daemon.ts';
 export { type Host, hostOf, hostsOf, type Lab, type LabWish, requireName } from './plan/lab.ts';
 export { addressOf, fileOf, KEPT_IMAGES, pathsOf } from './plan/names.ts';
 export { parseGroups } from './plan/partition.ts';
 export { parseSize } from './plan/size.ts';
-export { HOLDER } from './port-holder.ts';
-export { cutPower, processesWith } from './processes.ts';
-export { holdPublishedPorts } from './published-ports.ts';
+export { requireMachine } from './prerequisites.ts';
+export { cutPower } from './processes.ts';
 export { findLab, followLab, listLabs } from './state.ts';
 export { roleOf } from './swarm.ts';

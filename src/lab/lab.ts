@@ -6,9 +6,16 @@ import { type Host, isWished, type Lab, type LabWish } from './plan/lab.ts';
 import { pathsOf } from './plan/names.ts';
 import { cableBatch, partitionBatch, passingBatches } from './plan/network.ts';
 import { partedPairs, partitionText } from './plan/partition.ts';
-import { endHolder, startHolder } from './port-holder.ts';
 import { boot, isOff, markOff } from './power.ts';
-import { cutPower, isLabCommand, ownersOf, removeGroups, stopDaemon } from './processes.ts';
+import {
+  cutPower,
+  isLabCommand,
+  ownersOf,
+  removeGroups,
+  startPortForwarder,
+  stopDaemon,
+  stopPortForwarder,
+} from './processes.ts';
 import { claimLab, forgetLab, listLabs, writeLab } from './state.ts';
 import { initSwarm, joinSwarm, untilBack } from './swarm.ts';
 
@@ -48,7 +55,7 @@ async function buildLab(wish: LabWish, options: BuildOptions): Promise<Lab> {
     await startHosts(lab, options);
     const { builder: _, ...built } = lab;
     await writeLab(built);
-    await startHolder(built, options);
+    await startPortForwarder(built);
     return built;
   } catch (error) {
     await removeLab(lab);
@@ -98,7 +105,7 @@ export async function removeLab(lab: Lab): Promise<void> {
 }
 
 async function clear(lab: Lab): Promise<void> {
-  await endHolder(lab);
+  await stopPortForwarder(lab);
   const owners = await ownersOf(lab, lab.hosts);
   await cutPower(lab, lab.hosts);
   await Promise.all([removeNetwork(lab), removeGroups(owners)]);
@@ -132,7 +139,7 @@ export async function restartHosts(
       await startDaemon(lab, host, source, signal);
     }),
   );
-  await startHolder(lab, source);
+  await startPortForwarder(lab);
   return down;
 }
 

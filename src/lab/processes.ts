@@ -1,11 +1,19 @@
 import { type Dirent, readdirSync, readFileSync, readlinkSync, rmdirSync } from 'node:fs';
-import { readdir, realpath } from 'node:fs/promises';
+import { open, readdir, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Refusal } from '../base/index.ts';
 import { ownerOf } from '../daemon/index.ts';
+import {
+  findHelperProcesses,
+  helperProgram,
+  killNow,
+  releaseHelper,
+  startHelperProcess,
+  waitUntilReady,
+} from '../os/index.ts';
 import type { Host, Lab } from './plan/lab.ts';
-import { namespaceOf, pathsOf } from './plan/names.ts';
+import { directoryOf, fileOf, namespaceOf, pathsOf } from './plan/names.ts';
 import { codeOf } from './state.ts';
 
 const CGROUPS = '/sys/fs/cgroup';
@@ -35,7 +43,7 @@ export async function cutPower(lab: Lab, hosts: readonly Host[]): Promise<void> 
   const namespaces = hosts.map((host) => namespaceOf(lab, host));
   for (let tries = 0; tries < TRIES; tries++) {
     const found = [...(await inNamespaces(namespaces)), ...inGroups(owners, '-monitors'), ...inGroups(owners, '')];
-    for (const pid of found) kill(pid);
+    for (const pid of found) killNow(pid);
     if (found.length === 0) return;
     await delay(POLL_MS);
   }
@@ -59,10 +67,22 @@ function argumentsOf(pid: number): readonly string[] {
   return (ifThere(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8')) ?? '').split('\0');
 }
 
-/** Processes of this machine that were started with these words among their arguments. */
-export async function processesWith(...words: readonly string[]): Promise<number[]> {
-  const pids = (await readdir('/proc')).filter((name) => /^\d+$/.test(name)).map(Number);
-  return pids.filter((pid) => words.every((word) => argumentsOf(pid).includes(word)));
+/** Starts the process that forwards the lab's published ports, unless it is already running. It exits when the lab is removed. */
+export async function startPortForwarder(lab: Lab): Promise<void> {
+  if ((await findHelperProcesses('lab-ports', fileOf(lab))).length > 0) return;
+  const log = await open(`${directoryOf(lab)}/ports.log`, 'a', 0o600);
+  try {
+    const options = { args: [fileOf(lab)], env: process.env, detached: true, stderr: log.fd } as const;
+    const child = startHelperProcess(helperProgram('lab-ports'), options);
+    await waitUntilReady('lab-ports', child);
+    releaseHelper(child);
+  } finally {
+    await log.close();
+  }
+}
+
+export async function stopPortForwarder(lab: Lab): Promise<void> {
+  for (const pid of await findHelperProcesses('lab-ports', fileOf(lab))) killNow(pid);
 }
 
 /** Whether a process that began a lab is still at it: its number may be another's by now. */
@@ -128,10 +148,6 @@ function groupsOf(owners: readonly string[], endings: readonly string[]): string
 function below(directory: string): string[] {
   const entries: Dirent[] = ifThere(() => readdirSync(directory, { withFileTypes: true })) ?? [];
   return entries.filter((entry) => entry.isDirectory()).map(({ name }) => join(directory, name));
-}
-
-export function kill(pid: number): void {
-  ifThere(() => process.kill(pid, 'SIGKILL'));
 }
 
 /** What is asked of processes and groups that may go at any moment; nothing when they have. */

@@ -1,8 +1,47 @@
 /**
- * Small files that must survive any crash: replaced whole, names made durable; locks that do not survive one; and whether the machine has started anew.
- * - After a crash there is the old content or the new, never a mixture, and never none where there was one.
- * - What a resolved call did is durable; a rejected one left the old content in place.
+ * Operating system services: crash-safe files, file locks, the boot ID, child processes and helper programs.
+ * - After a crash, a file written with `replaceFile` has either its old or its new content.
+ * - This is the only package that imports `node:child_process` or starts worker threads.
  */
 export { readBoot } from './boot.ts';
 export { replaceFile, syncDirectory } from './durable.ts';
-export { tryLock } from './lock.ts';
+export {
+  type ChildProcess,
+  type ChildProcessByStdio,
+  describeExit,
+  ExecError,
+  type ExecOptions,
+  type ExecResult,
+  exec,
+  execOutput,
+  MAX_OUTPUT_BYTES,
+  spawn,
+  waitForExit,
+} from './exec.ts';
+export {
+  type BundledHelpers,
+  findHelperProcesses,
+  HELPER_ENTRIES,
+  type HelperProgram,
+  helperArguments,
+  helperProgram,
+  notifyReady,
+  releaseHelper,
+  startHelperProcess,
+  startHelperThread,
+  waitUntilReady,
+} from './helper-programs.ts';
+export { HelperSupervisor, serveRequests } from './helper-supervisor.ts';
+export { tryLock, waitForLock } from './lock.ts';
+export {
+  argumentsOf,
+  findByArgument,
+  findByArguments,
+  identify,
+  isAlive,
+  killNow,
+  nameOf,
+  type ProcessIdentity,
+  readIfThere,
+  signalTo,
+} from './processes.ts';

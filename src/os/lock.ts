@@ -1,24 +1,23 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
+import { describeExit, ExecError, exec, execOutput } from './exec.ts';
 
-/** The descriptor under which `flock` finds the file. */
-const CHILD_FD = 3;
+// Node.js has no flock(2), so these functions run flock(1) on an inherited descriptor. The lock belongs to the open file. It outlives
+// the child and is released when this process closes the file or dies.
 
-/** What `flock` ends with when another has the lock. */
-const HELD_STATUS = 1;
+/** The descriptor of the file in the child. */
+const CHILD_FD = '3';
 
-/**
- * Locks an open file or directory until it is closed, however that comes; false when another has the lock, and rejects when nobody can say.
- * Node.js has no call for it. The lock belongs to the open file that a child inherits, and stays when the child has ended.
- */
+/** The exit code of `flock -n` when another process holds the lock. */
+const CONFLICT_CODE = 1;
+
+/** Takes an exclusive lock on an open file or directory. Returns false if another process holds it. */
 export async function tryLock(fd: number): Promise<boolean> {
-  const flock = spawn('flock', ['-x', '-n', String(CHILD_FD)], { stdio: ['ignore', 'ignore', 'pipe', fd] });
-  let complaint = '';
-  flock.stderr?.on('data', (text) => {
-    complaint += String(text);
-  });
-  const [status] = await once(flock, 'close');
-  if (status === 0) return true;
-  if (status === HELD_STATUS && complaint === '') return false;
-  throw new Error(complaint.trim() || `flock ended with ${status}`);
+  const result = await exec('flock', ['-x', '-n', CHILD_FD], { inheritFds: [fd] });
+  if (result.code === 0) return true;
+  if (result.code === CONFLICT_CODE && result.stderr === '') return false;
+  throw new ExecError(['flock'], describeExit(result));
+}
+
+/** Waits for an exclusive lock on an open file or directory. */
+export async function waitForLock(fd: number, signal?: AbortSignal): Promise<void> {
+  await execOutput('flock', ['-x', CHILD_FD], { inheritFds: [fd], signal });
 }

@@ -2,9 +2,9 @@ import { spawn } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { findLab, hostOf, type Lab, partLab, pathsOf } from '../../src/lab/index.ts';
 import { addressOf, keyOf, namespaceOf, portOf } from '../../src/lab/plan/names.ts';
-import { processesWith } from '../../src/lab/processes.ts';
 import { untilBack } from '../../src/lab/swarm.ts';
 import type { Node } from '../../src/model/index.ts';
+import { findByArgument } from '../../src/os/index.ts';
 import { apiCall, apiCallOk } from './api-call.ts';
 import { importBusybox } from './busybox.ts';
 import { succeed, until } from './command.ts';
@@ -139,7 +139,7 @@ export class LabSwarm {
 
   /** The daemon of a host dies as by `kill -9`. What it runs does not. */
   async kill(host: string): Promise<void> {
-    const found = await processesWith(pathsOf(this.lab, { name: host }).configuration);
+    const found = await findByArgument(pathsOf(this.lab, { name: host }).configuration);
     // A program that it starts looks like the daemon for a moment.
     const pids = found.filter((pid) => {
       const parent = /^PPid:\s+(\d+)/m.exec(ifThere(() => readFileSync(`/proc/${pid}/status`, 'utf8')) ?? '')?.[1];

@@ -46,6 +46,16 @@ describe('the house', () => {
     expect(impure).toEqual([]);
   });
 
+  test('only src/os starts child processes and worker threads', () => {
+    const wrong = production
+      .filter((file) => file.path.startsWith('src/') && !file.path.startsWith('src/os/'))
+      .filter((file) =>
+        /'(node:)?child_process'|import \{[^}]*(?<!type )\bWorker\b[^}]*\} from 'node:worker_threads'/.test(file.text),
+      )
+      .map((file) => file.path);
+    expect(wrong).toEqual([]);
+  });
+
   test('no cycle between rooms', () => {
     const edges = new Map<string, Set<string>>();
     for (const file of production) {

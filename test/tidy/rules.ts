@@ -13,7 +13,7 @@ export const allowedImports: Readonly<Record<string, readonly string[]>> = {
   wal: ['base', 'os'],
   ca: ['base', 'model', 'os'],
   agent: ['base', 'model', 'os', 'rpc', 'engine', 'network'],
-  replication: ['base', 'model', 'store', 'control', 'raft', 'wal', 'ca', 'rpc'],
+  replication: ['base', 'os', 'model', 'store', 'control', 'raft', 'wal', 'ca', 'rpc'],
   manager: ['base', 'model', 'store', 'control', 'raft', 'ca', 'rpc', 'replication'],
   api: ['base', 'model', 'store', 'control', 'engine'],
   sim: ['base', 'model', 'store', 'control', 'rpc', 'engine', 'wal', 'agent', 'manager', 'node', 'replication'],
@@ -36,7 +36,7 @@ export const allowedImports: Readonly<Record<string, readonly string[]>> = {
   ],
   client: ['base'],
   lab: ['base', 'os', 'client', 'node', 'daemon'],
-  cli: ['base', 'model', 'api', 'client', 'engine', 'diagnostics', 'node', 'daemon', 'lab'],
+  cli: ['base', 'os', 'model', 'api', 'client', 'engine', 'diagnostics', 'node', 'daemon', 'lab'],
   daemon: [
     'base',
     'model',

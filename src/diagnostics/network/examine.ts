@@ -184,7 +184,7 @@ async function names({ tasks }: SeenNetwork): Promise<readonly NetworkFinding[]>
   const [namespace] = tasks;
   if (namespace === undefined) return [];
   if (await answersNames({ namespace, address: NAME_SERVER })) return [ok('names', 'are answered')];
-  const mend = 'see whether ruche-keeper runs, and whether the name servers of /etc/resolv.conf answer';
+  const mend = 'see whether ruche-netd runs, and whether the name servers of /etc/resolv.conf answer';
   return [bad('names', 'a question of a task is not answered', mend)];
 }
 

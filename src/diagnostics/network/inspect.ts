@@ -1,14 +1,10 @@
-import { execFile } from 'node:child_process';
 import { LINK_PREFIX, TUNNEL_OVERHEAD, tunnelsOf } from '../../network/index.ts';
+import { execOutput } from '../../os/index.ts';
 
 /** Runs a program in this process's network namespace and gives what it wrote; rejects when it fails. */
 export type Run = (command: readonly string[], input?: string) => Promise<string>;
 
-export const runHere: Run = ([program = '', ...args], input) =>
-  new Promise((resolve, reject) => {
-    const child = execFile(program, args, (error, stdout) => (error === null ? resolve(stdout) : reject(error)));
-    child.stdin?.end(input);
-  });
+export const runHere: Run = ([program = '', ...args], input) => execOutput(program, args, { input });
 
 /** What a node has of one network, as far as its kernel tells. */
 export interface SeenNetwork {

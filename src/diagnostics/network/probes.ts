@@ -1,4 +1,4 @@
-import { execFile, spawn } from 'node:child_process';
+import { exec, spawn } from '../../os/index.ts';
 
 /** A neighbour in a data centre answers within 1 ms, one on another continent within 300. */
 const TIMEOUT_MS = 1_000;
@@ -30,9 +30,11 @@ export function answersTcp({ namespace, address }: Asked): Promise<boolean> {
     '/dev/null',
     `TCP4:${address}:9,connect-timeout=${TIMEOUT_MS / 1_000}`,
   ];
-  return new Promise((resolve) => {
-    execFile(program, args, (error, _said, complaint) => resolve(error === null || complaint.includes('refused')));
-  });
+  return exec(program, args).then(
+    ({ code, stderr }) => code === 0 || stderr.includes('refused'),
+    // Without socat nothing can be probed.
+    () => false,
+  );
 }
 
 function inside(namespace: string | undefined): readonly string[] {
@@ -55,7 +57,6 @@ function ask(namespace: string | undefined, socket: string, message: Buffer): Pr
       resolve(undefined);
     });
     // Left open: at its end socat would not wait for an answer.
-    child.stdin.on('error', () => undefined);
     child.stdin.write(message);
   });
 }

@@ -1,5 +1,5 @@
-import { type ChildProcess, spawn } from 'node:child_process';
 import { messageOf } from '../../base/index.ts';
+import { type ChildProcess, spawn } from '../../os/index.ts';
 import type { Follow } from './watch.ts';
 
 /**

@@ -1,4 +1,4 @@
-import type { ChildProcess } from 'node:child_process';
+import type { ChildProcess } from '../../os/index.ts';
 import type { Duty, Held } from './service.ts';
 
 /** By names that are the same in every version. */

@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import type { Line } from '../../base/index.ts';
 import type { NetworkFact, NodeId } from '../../model/index.ts';
+import { type ChildProcess, type HelperProgram, startHelperProcess } from '../../os/index.ts';
 import type { Relay } from '../ports/backends.ts';
 
 /**
@@ -39,17 +40,7 @@ export interface Hold {
 /** Starts another keeper, which is fed next and then takes over its sockets. */
 export interface MakeSuccessor {
   readonly kind: 'make-successor';
-  readonly program: Program;
-}
-
-/** What a keeper runs. */
-export interface Program {
-  readonly node: string;
-  /** Its file, where there is one; `-` where `text` is all of it. */
-  readonly file: string;
-  readonly text: string;
-  /** Differs between programs that differ. */
-  readonly id: string;
+  readonly program: HelperProgram;
 }
 
 export type Reply =
@@ -74,4 +65,9 @@ export function lineOver<Out, In>(socket: Socket): Line<Out, In> {
       });
     },
   };
+}
+
+/** Starts netd, detached from this process. It listens at the socket `path` and reports `program.id` in its `hello`. */
+export function startNetd(program: HelperProgram, path: string): ChildProcess {
+  return startHelperProcess(program, { args: [path, program.id], env: {}, detached: true });
 }

@@ -1,14 +1,13 @@
-import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { renameSync, statSync, unwatchFile, watchFile } from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';
 import { type Line, messageOf } from '../../base/index.ts';
-import type { NameServer } from '../dns/server.ts';
+import { type ChildProcess, type HelperProgram, releaseHelper, waitUntilReady } from '../../os/index.ts';
 import type { Resolver } from '../dns/resolver.ts';
+import type { NameServer } from '../dns/server.ts';
 import type { PortHolder } from '../ports/port-binder.ts';
-import { lineOver, type Order, type Program, type Reply } from './protocol.ts';
-import { startKeeper, untilReady } from './program.ts';
 import { type Duties, passOn, takeOver } from './handoff.ts';
+import { lineOver, type Order, type Reply, startNetd } from './protocol.ts';
 
 /** How often it looks whether daemons can still find it, ms. */
 const LOOK_MS = 1_000;
@@ -107,10 +106,10 @@ export class Keeper {
     return this.#taken;
   }
 
-  async #makeSuccessor(program: Program): Promise<void> {
+  async #makeSuccessor(program: HelperProgram): Promise<void> {
     this.#hasSuccessor = true;
-    const successor = startKeeper(program, this.#options.path);
-    await untilReady(successor);
+    const successor = startNetd(program, this.#options.path);
+    await waitUntilReady('netd', successor);
     // Should the successor end before it has all, the daemon finds nobody, ends this one as well and begins anew.
     void this.#retire(successor);
   }
@@ -119,8 +118,7 @@ export class Keeper {
     await once(successor, 'message');
     await this.#takeOver();
     await passOn(this.#duties, successor);
-    successor.disconnect();
-    successor.unref();
+    releaseHelper(successor);
     unwatchFile(this.#options.path);
     this.#server.close();
     for (const socket of this.#daemons.keys()) socket.destroy();

@@ -2,16 +2,18 @@ import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { type Cancel, type Clock, messageOf, Unavailable } from '../../base/index.ts';
 import type { NetworkFact, NodeId } from '../../model/index.ts';
+import { findHelperProcesses, helperProgram, killNow, releaseHelper, waitUntilReady } from '../../os/index.ts';
 import type { Relay } from '../ports/backends.ts';
-import { endKeepers } from './kill.ts';
 import { KeeperLink } from './connection.ts';
-import { ownProgram } from './own-program.ts';
-import { startKeeper, untilReady } from './program.ts';
+import { startNetd } from './protocol.ts';
 
 /** Between two starts, ms: one that crashes again and again must not take a processor. */
 const PAUSE_MS = 1_000;
 /** What fails is tried again after that pause, and after twice as long each time up to this, ms. */
 const LONGEST_RETRY_MS = 30_000;
+/** The kernel reports only the exit of a child, so other processes are polled at this interval. */
+const EXIT_POLL_MS = 10;
+const MAX_EXIT_POLLS = 500;
 
 /** What a keeper is to go by. */
 export interface Wanted {
@@ -41,7 +43,7 @@ export interface NodeKeeperOptions {
  */
 export class NodeKeeper {
   readonly #options: NodeKeeperOptions;
-  readonly #program = ownProgram();
+  readonly #program = helperProgram('netd');
   #wanted: Wanted | undefined;
   #link: KeeperLink | undefined;
   /** What the keeper was told over that link. */
@@ -91,7 +93,7 @@ export class NodeKeeper {
     this.close();
     return this.#inTurn(async () => {
       const { clock, path } = this.#options;
-      await endKeepers(path, clock);
+      await killNetd(path, clock);
       await rm(path, { force: true });
     });
   }
@@ -163,15 +165,14 @@ export class NodeKeeper {
     const restMs = this.#startedAt + PAUSE_MS - clock.now();
     if (restMs > 0) await new Promise<void>((resolve) => clock.after(restMs, resolve));
     this.#startedAt = clock.now();
-    await endKeepers(path, clock);
-    const child = startKeeper(this.#program, path);
+    await killNetd(path, clock);
+    const child = startNetd(this.#program, path);
     try {
-      await untilReady(child);
+      await waitUntilReady('netd', child);
     } catch (cause) {
       throw new Unavailable('network-keeper-failed', { why: messageOf(cause), cause });
     }
-    child.disconnect();
-    child.unref();
+    releaseHelper(child);
     const link = await this.#open();
     if (link === undefined) throw new Unavailable('network-keeper-failed', { why: 'it ended' });
     return link;
@@ -199,5 +200,16 @@ export class NodeKeeper {
     if (this.#wanted === undefined) return;
     const { log } = this.#options;
     this.keep(this.#wanted).catch((error: unknown) => log.warn({ error: messageOf(error) }, 'keeper of the node'));
+  }
+}
+
+/** Kills every netd for the socket `path`, even one that hangs or whose socket was removed. Resolves when its ports are free. */
+async function killNetd(path: string, clock: Clock): Promise<void> {
+  for (let polls = 0; ; polls++) {
+    const pids = await findHelperProcesses('netd', path);
+    if (pids[0] === undefined) return;
+    if (polls === MAX_EXIT_POLLS) throw new Unavailable('network-keeper-stays', { pid: pids[0] });
+    for (const pid of pids) killNow(pid);
+    await new Promise<void>((resolve) => clock.after(EXIT_POLL_MS, resolve));
   }
 }

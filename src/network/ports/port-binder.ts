@@ -2,12 +2,12 @@ import { createSocket, Socket as Datagrams } from 'node:dgram';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import type { Clock } from '../../base/index.ts';
+import { readIfThere } from '../../os/index.ts';
 import type { Duty, Held } from '../netd/service.ts';
 import { isIn, isIpv4 } from '../plan/names.ts';
-import { DatagramRelay } from './udp-relay.ts';
-import { SctpPorts } from './sctp-ports.ts';
-import { relayStream } from './tcp-relay.ts';
 import { type Place, placesFor, type Relay } from './backends.ts';
+import { relayStream } from './tcp-relay.ts';
+import { DatagramRelay } from './udp-relay.ts';
 
 /** Where the kernel leads a published port to a task. */
 const LED = '127.0.0.1';
@@ -33,7 +33,7 @@ interface Holder {
  */
 export class PortHolder implements Duty {
   readonly #clock: Clock;
-  readonly #sctp: SctpPorts;
+  readonly #sctpEndpointsPath: string;
   /** By names such as `tcp/8080`, which are the same in every version. */
   readonly #held = new Map<string, Holder>();
   #addresses: readonly string[] = [];
@@ -41,8 +41,9 @@ export class PortHolder implements Duty {
   #nodes: ReadonlySet<string> = new Set();
   #turn = 0;
 
-  constructor(clock: Clock, sctp = new SctpPorts()) {
-    this.#sctp = sctp;
+  /** @param sctpEndpointsPath The kernel's list of SCTP endpoints. It does not exist unless the SCTP module is loaded. */
+  constructor(clock: Clock, sctpEndpointsPath = '/proc/net/sctp/eps') {
+    this.#sctpEndpointsPath = sctpEndpointsPath;
     this.#clock = clock;
   }
 
@@ -67,8 +68,10 @@ export class PortHolder implements Duty {
       }
     const taken: string[] = [];
     for (const name of wanted) if (!this.#held.has(name) && !(await this.#open(name))) taken.push(name);
-    const ofSctp = await this.#sctp.keep(ports.filter(isSctp).map(portOf));
-    return [...taken, ...ofSctp.map((port) => `sctp/${port}`)];
+    // Node.js has no SCTP sockets, so SCTP ports cannot be reserved. A process that already listens on one still keeps it.
+    const sctp = ports.filter(isSctp);
+    const inUse = sctp.length === 0 ? [] : await sctpPortsInUse(this.#sctpEndpointsPath);
+    return [...taken, ...sctp.filter((name) => inUse.includes(portOf(name)))];
   }
 
   /** Nothing: which ports it holds it is told by `keep`. */
@@ -100,11 +103,10 @@ export class PortHolder implements Duty {
     }
   }
 
-  /** Connections go on until their clients have what they asked for. Ports of sctp can't be handed over: they are free when it resolves. */
-  close(): Promise<void> {
+  /** Connections go on until their clients have what they asked for. */
+  close(): void {
     for (const holder of this.#held.values()) holder.close();
     this.#held.clear();
-    return this.#sctp.close();
   }
 
   finish(): void {
@@ -170,6 +172,12 @@ function plain(address: string): string {
 
 function isLoopback(address: string): boolean {
   return address === '::1' || address.startsWith('127.');
+}
+
+async function sctpPortsInUse(endpointsPath: string): Promise<readonly number[]> {
+  const lines = ((await readIfThere(endpointsPath)) ?? '').trim().split('\n');
+  const [header = [], ...rows] = lines.map((line) => line.trim().split(/\s+/));
+  return rows.map((row) => Number(row[header.indexOf('LPORT')]));
 }
 
 function isSctp(name: string): boolean {

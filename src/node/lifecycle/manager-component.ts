@@ -182,7 +182,6 @@ function startThread(
   const { dataKey, olderDataKeys = [] } = identity.keys;
   const { nodeId, isSurvivor = false, listenHost: host, listenPort: port } = member;
   return LogThread.start({
-    entryPoint: new URL('./raft-thread-main.ts', import.meta.url),
     nodeId,
     clusterId: identity.facts.clusterId,
     isFounder: first !== undefined,

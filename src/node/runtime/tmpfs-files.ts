@@ -1,11 +1,10 @@
-import { execFile } from 'node:child_process';
 import { existsSync, lstatSync } from 'node:fs';
 import { chmod, chown, mkdir, readdir, rm, rmdir, stat, statfs, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { promisify } from 'node:util';
 import type { TaskFile, TaskFiles } from '../../agent/index.ts';
 import { messageOf, Refusal } from '../../base/index.ts';
 import type { TaskId } from '../../model/index.ts';
+import { execOutput } from '../../os/index.ts';
 
 // <directory>/<task id>/0, 1, …   the task's files
 // <directory>/<task id>/whole     made after them, removed before them
@@ -17,7 +16,7 @@ const inMemory: ReadonlySet<number> = new Set([0x0102_1994, 0x8584_58f6]);
 const MEMORY_SHARE = '10%';
 const MOUNT_TIMEOUT_MS = 20_000;
 
-const run = (program: string, ...args: string[]) => promisify(execFile)(program, args, { timeout: MOUNT_TIMEOUT_MS });
+const run = (program: string, ...args: string[]) => execOutput(program, args, { timeoutMs: MOUNT_TIMEOUT_MS });
 
 /**
  * The secrets and configs of tasks in a directory that only the daemon's user may enter, and never on a disk. It is a tmpfs of its own, for a

@@ -1,7 +1,8 @@
-import { MessageChannel, Worker } from 'node:worker_threads';
+import { MessageChannel, type Worker } from 'node:worker_threads';
 import { type Line, receivedError, Unavailable } from '../../base/index.ts';
 import type { Resealable } from '../../ca/index.ts';
 import type { NodeId } from '../../model/index.ts';
+import { startHelperThread } from '../../os/index.ts';
 import type { Peers } from '../../rpc/index.ts';
 import type { StoreLine } from '../ipc/messages.ts';
 import type { ManagerLog } from '../runtime.ts';
@@ -13,8 +14,6 @@ export interface LogThreadOptions extends Omit<ThreadStart, 'ports'> {
   /** Take the connections that are not of the log. */
   readonly peers: Peers;
   readonly log: ManagerLog;
-  /** The module that calls `runLogThread`. It is used when Ruche runs from its sources. */
-  readonly entryPoint: URL;
   /** Resolves when the state is as new as it can be. */
   readonly learn: () => Promise<void> | undefined;
   /** For this manager the node is none. */
@@ -22,13 +21,6 @@ export interface LogThreadOptions extends Omit<ThreadStart, 'ports'> {
   /** The process must end. */
   readonly onFatal: (error: Error) => void;
 }
-
-/**
- * What the thread runs, put in where Ruche is bundled: it fits this daemon then, whatever has become of the file that the daemon was started
- * from. Absent where the sources run.
- */
-declare const LOG_THREAD_PROGRAM: string | undefined;
-const program = typeof LOG_THREAD_PROGRAM === 'undefined' ? undefined : LOG_THREAD_PROGRAM;
 
 type Done = Extract<FromThread, { readonly kind: 'done' }>;
 type Asking =
@@ -48,7 +40,7 @@ export class LogThread implements Resealable, Pick<Peers, 'disconnect' | 'discon
   #isEnding = false;
 
   private constructor(options: LogThreadOptions) {
-    const { peers, log: _log, learn: _learn, onForbidden: _onForbidden, onFatal, entryPoint, ...start } = options;
+    const { peers, log: _log, learn: _learn, onForbidden: _onForbidden, onFatal, ...start } = options;
     this.#options = options;
     const [log, links, orders] = [new MessageChannel(), new MessageChannel(), new MessageChannel()];
     const ports = { log: log.port2, links: links.port2, orders: orders.port2 };
@@ -56,9 +48,7 @@ export class LogThread implements Resealable, Pick<Peers, 'disconnect' | 'discon
     takeRelayed(portLine(links.port1), peers);
     this.#orders = portLine(orders.port1);
     this.#orders.listen((message) => this.#take(message));
-    this.#worker = new Worker(program ?? entryPoint, {
-      eval: program !== undefined,
-      name: 'log',
+    this.#worker = startHelperThread('raft', {
       workerData: { ports, ...start } satisfies ThreadStart,
       transferList: Object.values(ports),
     });

@@ -3,10 +3,10 @@ import { once } from 'node:events';
 import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync, statSync, watch, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { findByArgument } from '../../../src/engine/embedded/host/process.ts';
 import type { EmbeddedEngine } from '../../../src/engine/embedded/index.ts';
 import type { ContainerEvent } from '../../../src/engine/index.ts';
 import { NetworkNamespaces } from '../../../src/network/index.ts';
+import { findByArgument } from '../../../src/os/index.ts';
 import {
   type EngineBed,
   freshName,

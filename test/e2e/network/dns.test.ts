@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { machineNameServers } from '../../../src/network/dns/resolv-conf.ts';
 import { NAME_SERVER } from '../../../src/network/index.ts';
-import { keepersOf } from '../../../src/network/netd/kill.ts';
 import { ownerOf } from '../../../src/node/runtime/embedded/embedded.ts';
+import { findHelperProcesses } from '../../../src/os/index.ts';
 import { importBusybox } from '../../support/busybox.ts';
 import { run, succeed, until } from '../../support/command.ts';
 import { Daemon } from '../../support/daemon.ts';
@@ -27,7 +27,7 @@ beforeAll(async () => {
   network = await OwnNetwork.make();
   daemon = await Daemon.start({ engine: 'embedded', network });
   const owner = ownerOf(join(daemon.directory, 'state'));
-  keepers = () => keepersOf(join(daemon.directory, 'run', `${owner}-keeper.sock`));
+  keepers = () => findHelperProcesses('netd', join(daemon.directory, 'run', `${owner}-keeper.sock`));
   await importBusybox(daemon);
   await daemon.initSwarm();
   // Before the node hears of any network.
@@ -49,7 +49,7 @@ const ask = async (service: string, name: string) => askSteadily(await namespace
 /** The same program, but for what it calls that of its keeper. */
 async function makeOther(): Promise<string> {
   const text = await readFile('dist/ruche.mjs', 'utf8');
-  const other = text.replace(/(?<=\bid:\\")[0-9a-f]{12}(?=\\")/, 'of another version');
+  const other = text.replace(/(?<=\bnetd:\{id:\\")[0-9a-f]{12}(?=\\")/, 'of another version');
   if (other === text) throw new Error('the bundle names no program for its keeper');
   const file = join(daemon.directory, 'other.mjs');
   await writeFile(file, other);

@@ -1,7 +1,6 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { type FileHandle, readdir } from 'node:fs/promises';
 import { Unavailable } from '../../../base/index.ts';
+import { describeExit, spawn, waitForExit } from '../../../os/index.ts';
 import { TOOL_ENVIRONMENT } from '../host/command.ts';
 import { type Found, hold, inside, insideForOthers } from './directory-handle.ts';
 
@@ -61,24 +60,18 @@ async function* outputOf(
   input = Buffer.alloc(0),
 ): AsyncGenerator<Uint8Array> {
   const tar = spawn('tar', args, { stdio: ['pipe', 'pipe', 'pipe'], env: TOOL_ENVIRONMENT });
-  // One that ends without reading it is judged by its exit code alone.
-  tar.stdin.on('error', () => tar.stdin.destroy());
   tar.stdin.end(input);
-  const ended = once(tar, 'close');
+  const ended = waitForExit(tar, MAX_MESSAGE_CHARACTERS);
   // Who reads hears of it after what was read.
   ended.catch(() => undefined);
   const stop = () => void tar.kill('SIGKILL');
   signal.addEventListener('abort', stop, { once: true });
-  let message = '';
-  tar.stderr.setEncoding('utf8').on('data', (text: string) => {
-    message = (message + text).slice(0, MAX_MESSAGE_CHARACTERS);
-  });
   try {
     signal.throwIfAborted();
     yield* tar.stdout;
-    const [code] = await ended;
-    if (code !== 0 && code !== SOME_DIFFER)
-      throw new Unavailable('engine-tool-failed', { tool: 'tar', why: message.trim() || `it ended with ${code}` });
+    const status = await ended;
+    if (status.code !== 0 && status.code !== SOME_DIFFER)
+      throw new Unavailable('engine-tool-failed', { tool: 'tar', why: describeExit(status) });
   } finally {
     signal.removeEventListener('abort', stop);
     stop();

@@ -1,13 +1,12 @@
-import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { type FileHandle, stat, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { Refusal, Unavailable } from '../../../base/index.ts';
+import { describeExit, isAlive, spawn, waitForExit } from '../../../os/index.ts';
 import type { Container } from '../containers/container.ts';
 import type { EngineContext } from '../context.ts';
 import { runCommand, TOOL_ENVIRONMENT } from '../host/command.ts';
 import { isThere } from '../host/path-exists.ts';
-import { isAlive } from '../host/process.ts';
 import { holdRoot, inside, insideForOthers, statIn } from './directory-handle.ts';
 import { holdPath } from './unpack.ts';
 
@@ -79,14 +78,16 @@ async function mountStopped(context: EngineContext, { record, bundle }: Containe
   const layers = record.image.layers.map((_, index) => `l/${index}`).join(':');
   const script = ['--mount', '--propagation', 'slave', '/bin/sh', '-c', MOUNT_AND_STAY, 'sh', layers];
   const holder = spawn('unshare', script, { cwd: bundle, stdio: ['pipe', 'pipe', 'pipe'], env: TOOL_ENVIRONMENT });
-  const ended = once(holder, 'close');
+  const ended = waitForExit(holder);
   const letGo = async (): Promise<void> => {
     holder.kill('SIGKILL');
     await ended;
     await context.volumes.end(record);
   };
   try {
-    await untilMounted(holder);
+    const failure = await Promise.race([ended, once(holder.stdout, 'data').then(() => undefined)]);
+    if (failure !== undefined)
+      throw new Unavailable('engine-tool-failed', { tool: 'mount', why: describeExit(failure) });
     if (view === 'whole') await context.volumes.begin(record);
     const directory = await holdRoot(join(`/proc/${holder.pid}/root`, bundle, 'merged'));
     try {
@@ -100,19 +101,6 @@ async function mountStopped(context: EngineContext, { record, bundle }: Containe
     await letGo();
     throw cause;
   }
-}
-
-async function untilMounted(holder: ChildProcess): Promise<void> {
-  let complaint = '';
-  holder.stderr?.setEncoding('utf8').on('data', (text: string) => {
-    complaint += text;
-  });
-  const isMounted = await new Promise<boolean>((resolve, reject) => {
-    holder.stdout?.once('data', () => resolve(true));
-    holder.once('close', () => resolve(false));
-    holder.once('error', reject);
-  });
-  if (!isMounted) throw new Unavailable('engine-tool-failed', { tool: 'mount', why: complaint.trim() });
 }
 
 type Mounted = Container['record']['mounts'][number] | (Target & { readonly kind: 'bind' });

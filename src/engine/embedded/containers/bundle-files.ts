@@ -1,9 +1,9 @@
 import { join } from 'node:path';
 import { Refusal } from '../../../base/index.ts';
+import { readIfThere } from '../../../os/index.ts';
 import type { ContainerCreate } from '../../port/container.ts';
 import type { EngineContext } from '../context.ts';
 import type { FileStep } from '../host/file-worker.ts';
-import { readIfThere } from '../host/process.ts';
 import type { ImageRunConfig } from '../image-source.ts';
 import { securityPlan } from '../security/plan.ts';
 import { buildConfig, type ContainerPlan } from '../spec/build.ts';

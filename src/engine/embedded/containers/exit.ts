@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { timestamp } from '../../../model/index.ts';
+import { isAlive, readIfThere } from '../../../os/index.ts';
 import type { EngineContext } from '../context.ts';
-import { isAlive, readIfThere } from '../host/process.ts';
 import type { ExitRecord } from '../runtime/exit-directory.ts';
 import type { Container } from './container.ts';
 import type { ExitedPhase } from './record.ts';

@@ -2,9 +2,8 @@ import { readdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Refusal } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
-import { syncDirectory } from '../../../os/index.ts';
+import { readIfThere, syncDirectory } from '../../../os/index.ts';
 import type { FileStep, FileWorker } from '../host/file-worker.ts';
-import { readIfThere } from '../host/process.ts';
 import { type ContainerRecord, decodeRecord, encodeRecord } from './record.ts';
 
 /** Ending of the name of a directory that is being removed. */

@@ -1,7 +1,7 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { readIfThere } from '../../../os/index.ts';
 import type { EngineContext } from '../context.ts';
-import { readIfThere } from '../host/process.ts';
 
 /** One of these hierarchies holds all of a container's processes; with version 2 there is one for everything. */
 const controllers = ['pids', 'memory', 'cpu'];

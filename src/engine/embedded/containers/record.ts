@@ -1,8 +1,8 @@
 import { type ContainerId, TASK_ID_LABEL } from '../../../model/index.ts';
+import type { ProcessIdentity } from '../../../os/index.ts';
 import type { ContainerCreate } from '../../port/container.ts';
 import type { JoinedNetwork } from '../../port/engine.ts';
 import { damagedRecord, isObject, parseRecord } from '../host/parse-record.ts';
-import type { ProcessIdentity } from '../host/process.ts';
 import type { ImageRunConfig } from '../image-source.ts';
 import type { ResolvedUser } from '../spec/user.ts';
 import type { ResolvedMount } from '../volumes/resolved-mount.ts';

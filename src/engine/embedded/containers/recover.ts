@@ -1,10 +1,9 @@
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ContainerId } from '../../../model/index.ts';
-import { replaceFile } from '../../../os/index.ts';
+import { identify, isAlive, readIfThere, replaceFile } from '../../../os/index.ts';
 import type { EngineContext } from '../context.ts';
 import { readHealth } from '../health/saved-health.ts';
-import { identify, isAlive, readIfThere } from '../host/process.ts';
 import { bundleFileSteps } from './bundle-files.ts';
 import { Container } from './container.ts';
 import { endAs, wasOomKilled } from './exit.ts';

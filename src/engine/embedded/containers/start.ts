@@ -1,9 +1,9 @@
 import { join } from 'node:path';
 import { Refusal } from '../../../base/index.ts';
 import { timestamp } from '../../../model/index.ts';
+import { argumentsOf, identify, killNow, readIfThere } from '../../../os/index.ts';
 import type { EngineContext } from '../context.ts';
 import { isThere } from '../host/path-exists.ts';
-import { argumentsOf, identify, killNow, readIfThere } from '../host/process.ts';
 import { LogKeeper } from '../logs/rotator.ts';
 import { type MonitorOutcome, startMonitor } from '../runtime/monitor.ts';
 import { isProgramOf } from '../runtime/runc.ts';

@@ -1,8 +1,8 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { timestamp, zeroTimestamp } from '../../../model/index.ts';
+import { readIfThere } from '../../../os/index.ts';
 import type { EngineContext } from '../context.ts';
-import { readIfThere } from '../host/process.ts';
 import { readCounters } from '../runtime/cgroups.ts';
 import { type BlockIoEntry, parseIoStat, parseThrottledBytes } from './block-io.ts';
 import type { Container } from './container.ts';

@@ -1,7 +1,7 @@
 import { Refusal } from '../../../base/index.ts';
+import { signalTo } from '../../../os/index.ts';
 import type { WaitCondition } from '../../port/local.ts';
 import type { EngineContext } from '../context.ts';
-import { signalTo } from '../host/process.ts';
 import { parseSignal } from '../spec/signals.ts';
 import type { Container } from './container.ts';
 import { unfreeze } from './pause.ts';

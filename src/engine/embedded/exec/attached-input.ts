@@ -1,6 +1,6 @@
-import { type ChildProcess, spawn } from 'node:child_process';
 import type { Writable } from 'node:stream';
 import { Unavailable } from '../../../base/index.ts';
+import { type ChildProcess, spawn } from '../../../os/index.ts';
 import type { Container } from '../containers/container.ts';
 import { TOOL_ENVIRONMENT } from '../host/command.ts';
 import type { AttachedRun } from './attached-run.ts';

@@ -1,6 +1,6 @@
-import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import type { Readable } from 'node:stream';
 import { Unavailable } from '../../../base/index.ts';
+import { type ChildProcessByStdio, spawn } from '../../../os/index.ts';
 import type { OutputFrame } from '../../port/exec.ts';
 import type { Container } from '../containers/container.ts';
 import { TOOL_ENVIRONMENT } from '../host/command.ts';

@@ -1,10 +1,9 @@
-import { type ChildProcess, spawn } from 'node:child_process';
 import { type FSWatcher, watch } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf, Refusal, Unavailable } from '../../../base/index.ts';
+import { type ChildProcess, identify, killNow, type ProcessIdentity, readIfThere, spawn } from '../../../os/index.ts';
 import type { ExecStream, OutputFrame } from '../../port/exec.ts';
 import { runCommand, TOOL_ENVIRONMENT } from '../host/command.ts';
-import { identify, killNow, type ProcessIdentity, readIfThere } from '../host/process.ts';
 import { runcMessage } from '../runtime/runc.ts';
 import { mergeOutput, splitFirstLine, withCarriageReturns } from './output.ts';
 
@@ -62,7 +61,6 @@ export class ExecSession {
       ended.resolve(code ?? SIGNAL_BASE + (signal === 'SIGKILL' ? SIGKILL : 0));
     });
     this.#child.once('error', () => ended.resolve(SIGNAL_BASE));
-    this.#child.stdin?.on('error', () => this.#child.stdin?.destroy());
     this.started = this.#awaitStart(ended.promise);
     this.started.catch(() => undefined); // Both are asked for by who needs them.
     this.exitCode = this.#judge(ended.promise);

@@ -1,7 +1,7 @@
 import { rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { readIfThere } from '../../../os/index.ts';
 import type { Container } from '../containers/container.ts';
-import { readIfThere } from '../host/process.ts';
 import type { Health } from './health.ts';
 
 /** Format of `health.json`. */

@@ -1,8 +1,8 @@
 import { rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Refusal, Unavailable } from '../../../base/index.ts';
+import { readIfThere } from '../../../os/index.ts';
 import { runCommand } from './command.ts';
-import { readIfThere } from './process.ts';
 
 const LOADED_PROFILES = '/sys/kernel/security/apparmor/profiles';
 /** dockerd's; used where it is loaded, so that containers of both are held alike. */

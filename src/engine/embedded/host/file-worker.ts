@@ -1,13 +1,43 @@
-import { Worker } from 'node:worker_threads';
-import { Unavailable } from '../../../base/index.ts';
-import { type FileAnswer, type FileOrder, type FileStep, serveFiles } from './file-worker-thread.ts';
+import { messageOf, Unavailable } from '../../../base/index.ts';
+import { HelperSupervisor, startHelperThread } from '../../../os/index.ts';
 
-export type { FileStep } from './file-worker-thread.ts';
+/** One change of the file system. Steps of one order are carried out in turn; the first that fails ends the order. */
+export type FileStep =
+  | { readonly kind: 'directory'; readonly path: string; readonly mode: number }
+  | { readonly kind: 'link'; readonly path: string; readonly target: string }
+  /** A new file, not synced. */
+  | { readonly kind: 'file'; readonly path: string; readonly text: string; readonly mode: number }
+  /**
+   * As `replaceFile`: after any crash there is the old content or the new. With `syncsName` the new one is durable when the step is
+   * done; without, it stands after any end of the daemon, and an end of the machine may bring the old one back.
+   */
+  | { readonly kind: 'replace'; readonly path: string; readonly text: string; readonly syncsName: boolean }
+  /** A file of an archive in the place of any other, or of a link; fails where a directory is. Its path is latin1, one character per byte. */
+  | {
+      readonly kind: 'put';
+      readonly path: string;
+      readonly content: Uint8Array;
+      readonly mode: number;
+      readonly uid: number;
+      readonly gid: number;
+      /** Seconds since 1970. */
+      readonly modifiedAt: number;
+    }
+  /** What is not there is renamed already. */
+  | { readonly kind: 'rename'; readonly path: string; readonly to: string }
+  /** What is not there is removed already. */
+  | { readonly kind: 'remove-file'; readonly path: string }
+  /** With all that is in it, if it is there. */
+  | { readonly kind: 'remove-directory'; readonly path: string }
+  /** Makes the names in a directory durable, for all orders together that ask meanwhile. */
+  | { readonly kind: 'sync'; readonly path: string };
 
-interface Waiting {
-  readonly worker: Worker;
-  readonly resolve: () => void;
-  readonly reject: (error: Error) => void;
+/** Describes the step that failed. */
+export interface FileFailure {
+  readonly message: string;
+  /** The system's error code, such as `ENOSPC`. */
+  readonly code: string | undefined;
+  readonly path: string;
 }
 
 /**
@@ -16,65 +46,27 @@ interface Waiting {
  * they would hold it up for as long as a busy disk takes. A thread that ended is replaced by the next order.
  */
 export class FileWorker {
-  readonly #waiting = new Map<number, Waiting>();
-  #worker: Worker | undefined;
-  #lastId = 0;
+  readonly #helper = new HelperSupervisor<readonly FileStep[], FileFailure | undefined>('file-worker', () =>
+    startHelperThread('file-worker', { env: {} }),
+  );
 
-  /**
-   * Carries out the steps in turn. Rejects with `Unavailable` at the first failure; what the steps before it did stays.
-   */
-  perform(steps: readonly FileStep[]): Promise<void> {
-    // A start that finds nothing to mend makes no thread.
-    if (steps.length === 0) return Promise.resolve();
-    return new Promise((resolve, reject) => {
-      const id = ++this.#lastId;
-      const worker = this.#ready();
-      // A daemon that is done with everything else waits for what is under way.
-      if (this.#waiting.size === 0) worker.ref();
-      this.#waiting.set(id, { worker, resolve, reject });
-      const order: FileOrder = { id, steps };
-      worker.postMessage(order);
+  /** Performs the steps in order. Rejects at the first failure, and does not undo the steps before it. */
+  async perform(steps: readonly FileStep[]): Promise<void> {
+    // A daemon that has nothing to recover at startup does not need the thread yet.
+    if (steps.length === 0) return;
+    const failure = await this.#helper.call(steps).catch((cause: unknown) => {
+      throw new Unavailable('engine-tool-failed', { tool: 'the file worker', why: messageOf(cause) });
     });
+    if (failure !== undefined)
+      throw new Unavailable('engine-files-failed', {
+        path: failure.path,
+        why: failure.message,
+        systemCode: failure.code,
+      });
   }
 
-  /** Ends the thread; what it has not answered by now is rejected. */
-  async close(): Promise<void> {
-    const worker = this.#worker;
-    this.#worker = undefined;
-    await worker?.terminate();
-  }
-
-  #ready(): Worker {
-    if (this.#worker !== undefined) return this.#worker;
-    const worker = new Worker(`(${serveFiles})()`, { eval: true, env: {}, name: 'files' });
-    worker.unref();
-    worker.on('message', (answer: FileAnswer) => this.#settle(worker, answer));
-    let why = 'its thread ended';
-    worker.on('error', (cause: Error) => {
-      why = cause.message;
-    });
-    worker.on('exit', () => this.#lose(worker, why));
-    this.#worker = worker;
-    return worker;
-  }
-
-  #settle(worker: Worker, { id, failure }: FileAnswer): void {
-    const waiting = this.#waiting.get(id);
-    this.#waiting.delete(id);
-    if (this.#waiting.size === 0) worker.unref();
-    if (failure === undefined) waiting?.resolve();
-    else
-      waiting?.reject(
-        new Unavailable('engine-files-failed', { path: failure.path, why: failure.message, systemCode: failure.code }),
-      );
-  }
-
-  #lose(worker: Worker, why: string): void {
-    if (this.#worker === worker) this.#worker = undefined;
-    for (const [id, waiting] of this.#waiting) {
-      if (waiting.worker !== worker) continue;
-      this.#waiting.delete(id);
-      waiting.reject(new Unavailable('engine-tool-failed', { tool: 'the file worker', why }));
-    }
+  /** Stops the thread. Pending requests are rejected. */
+  close(): Promise<void> {
+    return this.#helper.close();
   }
 }

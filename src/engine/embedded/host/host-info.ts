@@ -1,13 +1,12 @@
 import { access, readFile } from 'node:fs/promises';
 import { arch, cpus, hostname, release, totalmem } from 'node:os';
 import { Refusal } from '../../../base/index.ts';
-import { readBoot } from '../../../os/index.ts';
+import { readBoot, readIfThere } from '../../../os/index.ts';
 import { type Capability, parseCapabilityMask } from '../security/capabilities.ts';
 import { limitCeilings, parseLimits } from '../security/rlimits.ts';
 import { parseSeccompProfile, type SeccompProfile } from '../security/seccomp.ts';
 import { defaultAppArmorProfile } from './apparmor.ts';
 import { runCommand } from './command.ts';
-import { readIfThere } from './process.ts';
 
 /** What this machine is and can do, read once when the engine starts. */
 export interface HostFacts {

@@ -3,9 +3,9 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, test } from 'vitest';
-import { MAX_OUTPUT_BYTES, runCommand } from './command.ts';
+import { findByArgument, MAX_OUTPUT_BYTES } from '../../../os/index.ts';
+import { runCommand } from './command.ts';
 import { Launcher } from './launcher.ts';
-import { findByArgument } from './process.ts';
 
 const owner = `launcher-test-${process.pid}`;
 const launcher = new Launcher(owner);

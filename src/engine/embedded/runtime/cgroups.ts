@@ -2,8 +2,8 @@ import { mkdir, readdir, readFile, rmdir, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Unavailable } from '../../../base/index.ts';
+import { killNow, readIfThere } from '../../../os/index.ts';
 import { isThere } from '../host/path-exists.ts';
-import { killNow, readIfThere } from '../host/process.ts';
 
 export interface CgroupOptions {
   readonly version: 1 | 2;

@@ -2,8 +2,8 @@ import { constants } from 'node:fs';
 import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { setTimeout as rest } from 'node:timers/promises';
 import { Unavailable } from '../../../base/index.ts';
+import { nameOf } from '../../../os/index.ts';
 import { DEFAULT_TIMEOUT_MS } from '../host/command.ts';
-import { nameOf } from '../host/process.ts';
 
 /** The process that we wait for needs some tens of microseconds. */
 const REST_MS = 1;

@@ -1,9 +1,8 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Unavailable } from '../../../base/index.ts';
-import type { CommandResult } from '../host/command.ts';
+import { type ExecResult, findByArguments, killNow, nameOf } from '../../../os/index.ts';
 import type { Launcher } from '../host/launcher.ts';
-import { findByArguments, killNow, nameOf } from '../host/process.ts';
 import { letGo } from './exec-fifo.ts';
 
 export interface RuncOptions {
@@ -40,7 +39,7 @@ export class Runc {
     this.#launcher = options.launcher;
   }
 
-  #run(args: readonly string[]): Promise<CommandResult> {
+  #run(args: readonly string[]): Promise<ExecResult> {
     return this.#launcher.run(this.path, ['--root', this.root, ...args]);
   }
 

@@ -1,11 +1,10 @@
-import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { once } from 'node:events';
 import { createReadStream } from 'node:fs';
 import { chmod, mkdir, stat } from 'node:fs/promises';
 import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { assert, Refusal, Unavailable } from '../../../../base/index.ts';
+import { Refusal, Unavailable } from '../../../../base/index.ts';
+import { describeExit, spawn, waitForExit } from '../../../../os/index.ts';
 import type { Digest } from '../digest.ts';
 import { type Compression, decompress } from './decompress.ts';
 import type { LayerLimits } from './limits.ts';
@@ -97,17 +96,10 @@ function startTar(directory: string, signal: AbortSignal): TarProcess {
     stdio: ['pipe', 'ignore', 'pipe'],
     env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', LC_ALL: 'C.UTF-8' },
     signal,
-    killSignal: 'SIGKILL',
   });
-  let message = '';
-  child.stderr.setEncoding('utf8');
-  child.stderr.on('data', (text: string) => {
-    message = (message + text).slice(0, MAX_TAR_MESSAGE_CHARACTERS);
+  const ended = waitForExit(child, MAX_TAR_MESSAGE_CHARACTERS).then((status) => {
+    if (status.code !== 0) throw tarFailed(describeExit(status), directory);
   });
-  const ended = once(child, 'close').then(([code]: unknown[]) => {
-    if (code !== 0) throw tarFailed(message.trim() || `tar ended with ${String(code)}`, directory);
-  });
-  assert(child.stdin !== null, 'tar was started with a pipe', {});
   return { stdin: child.stdin, ended };
 }
 

@@ -1,16 +1,13 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { mkdir, rm } from 'node:fs/promises';
 import { Unavailable } from '../../../../base/index.ts';
+import { execOutput } from '../../../../os/index.ts';
 
 /**
  * Makes everything written so far to the file system of `directory` durable: one call for the thousands of files of an image, where
  * a sync of each would take minutes.
  */
 export async function syncFilesystem(directory: string): Promise<void> {
-  const child = spawn('sync', ['-f', directory], { stdio: 'ignore' });
-  const [code, signal]: unknown[] = await once(child, 'close');
-  if (code !== 0) throw new Error(`sync -f ${directory} ended with ${String(code ?? signal)}`);
+  await execOutput('sync', ['-f', directory]);
 }
 
 /** Removes what is there and makes it anew, empty, closed to all but its owner. */

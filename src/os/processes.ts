@@ -13,7 +13,8 @@ export async function readIfThere(path: string): Promise<string | undefined> {
   return readFile(path, 'utf8').catch(undefinedIfGone);
 }
 
-function ifThere<T>(read: () => T): T | undefined {
+/** Returns `undefined` if the file or process that `read` accesses no longer exists. */
+export function ifThere<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch (cause) {
@@ -91,9 +92,5 @@ export async function signalTo(identity: ProcessIdentity, signal: number): Promi
 
 /** Sends SIGKILL; a process that is gone is what was wanted. */
 export function killNow(pid: number): void {
-  try {
-    process.kill(pid, 'SIGKILL');
-  } catch (cause) {
-    if (!(cause instanceof Error && 'code' in cause && cause.code === 'ESRCH')) throw cause;
-  }
+  ifThere(() => process.kill(pid, 'SIGKILL'));
 }

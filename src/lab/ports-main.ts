@@ -1,14 +1,17 @@
+// Entry module of the process that forwards the published ports of a lab from the loopback address. Its argument is the lab's file.
+
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { askApi } from '../client/index.ts';
+import { helperArguments, notifyReady } from '../os/index.ts';
 import { runBatch } from './command.ts';
 import type { Host, Lab } from './plan/lab.ts';
 import { addressOf, fileOf, pathsOf } from './plan/names.ts';
 import { type PublishedPort, publishedBatch, publishedPorts, type ShownService } from './plan/published-ports.ts';
-import { codeOf } from './state.ts';
+import { codeOf, listLabs } from './state.ts';
 
 /** A service's port is there this much later than on its nodes, ms. */
 const LOOK_MS = 1_000;
@@ -18,7 +21,7 @@ const LOOPBACK = '127.0.0.1';
  * Leads the ports that the lab's swarm publishes from the machine's own 127.0.0.1 to a manager, for as long as there is a lab. Each is held by
  * a bound socket: one that a process of the machine has stays that process's, and a later one is told that it is in use.
  */
-export async function holdPublishedPorts(lab: Lab): Promise<void> {
+async function holdPublishedPorts(lab: Lab): Promise<void> {
   const held = new Map<string, () => void>();
   let last = '';
   while (existsSync(fileOf(lab))) {
@@ -75,3 +78,12 @@ async function bind({ protocol, port }: PublishedPort): Promise<(() => void) | u
     throw error;
   }
 }
+
+async function main(): Promise<void> {
+  const [file] = helperArguments();
+  notifyReady();
+  const lab = (await listLabs()).find((each) => fileOf(each) === file);
+  if (lab !== undefined) await holdPublishedPorts(lab);
+}
+
+void main();

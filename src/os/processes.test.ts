@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { arch } from 'node:os';
 import { setTimeout as rest } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import { identify, signalTo } from './process.ts';
+import { identify, signalTo } from './processes.ts';
 
 /** The system call that ends a thread and not its process. */
 const EXIT = arch() === 'arm64' ? 93 : 60;

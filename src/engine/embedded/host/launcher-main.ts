@@ -1,0 +1,69 @@
+// Entry module of the launcher process. See `Launcher` for its purpose.
+import { closeSync, openSync, writeFileSync } from 'node:fs';
+import {
+  ExecError,
+  type ExecResult,
+  exec,
+  helperArguments,
+  killNow,
+  MAX_OUTPUT_BYTES,
+  serveRequests,
+  spawn,
+} from '../../../os/index.ts';
+import type { LaunchRequest, Supervised } from './launcher.ts';
+
+/**
+ * Moves this process into its control groups. Children are then born there at no cost, whereas moving each child would wait 12 ms for
+ * the kernel.
+ */
+function initialize(): void {
+  const [, oomScore = '', ...groupFiles] = helperArguments();
+  for (const path of groupFiles) writeFileSync(path, String(process.pid));
+  if (oomScore !== '') writeFileSync('/proc/self/oom_score_adj', oomScore);
+}
+
+async function handle(request: LaunchRequest): Promise<ExecResult> {
+  if (request.kind === 'supervise')
+    return { code: 0, stdout: await supervise(request.program, request.timeoutMs), stderr: '' };
+  try {
+    return await exec(request.file, request.args, { ...request.options, processGroup: true });
+  } catch (cause) {
+    // The daemon adds the name of the program.
+    throw cause instanceof ExecError ? new Error(cause.reason) : cause;
+  }
+}
+
+/** Starts a long-running program and returns the status line that it writes to descriptor 3. */
+async function supervise({ file, args, cwd, env, errorPath }: Supervised, timeoutMs: number): Promise<string> {
+  const errors = openSync(errorPath, 'w', 0o600);
+  // The program inherits only these descriptors, because Node.js opens its own with close-on-exec.
+  const child = spawn(file, args, {
+    stdio: ['ignore', 'ignore', errors, 'pipe'],
+    env: { ...process.env, ...env },
+    cwd,
+    detached: true,
+  });
+  closeSync(errors);
+  const { promise, resolve, reject } = Promise.withResolvers<string>();
+  child.on('error', reject);
+  const { pid } = child;
+  if (pid === undefined) return await promise;
+  const timer = setTimeout(() => {
+    killNow(-pid);
+    reject(new Error('it did not answer in time'));
+  }, timeoutMs);
+  const status = child.stdio[3];
+  let line = '';
+  status?.on('data', (chunk: Buffer) => {
+    line += chunk.toString();
+    if (line.includes('\n') || line.length > MAX_OUTPUT_BYTES) resolve(line);
+  });
+  status?.on('end', () => resolve(line));
+  status?.on('error', reject);
+  return await promise.finally(() => {
+    clearTimeout(timer);
+    status?.destroy();
+  });
+}
+
+serveRequests(handle, initialize);
