@@ -6,7 +6,7 @@ import { Refusal } from '../../src/base/index.ts';
 import { parseConfiguration } from '../../src/daemon/configuration.ts';
 import { createLog } from '../../src/daemon/log.ts';
 import { Measures } from '../../src/daemon/metrics/measures.ts';
-import { systemClock, systemRandom, wallClock } from '../../src/daemon/system.ts';
+import { systemClock, systemEnvironment, systemRandom, wallClock } from '../../src/daemon/system.ts';
 import { SimulatedEngine } from '../../src/engine/simulated/index.ts';
 import { backupPort } from '../../src/node/backup/backup.ts';
 import { SwarmNode } from '../../src/node/lifecycle/swarm-node.ts';
@@ -36,7 +36,7 @@ const fatal = (error: Error) => {
   throw error;
 };
 const measures = new Measures();
-const system = { clock, wall: wallClock, random, log };
+const system = { ...systemEnvironment(), clock, log };
 const swarm = await SwarmNode.open({ ...system, configuration, version, node, measures, fatal });
 const facts = { gitCommit: '', buildTime: '', kernelVersion: '', arch: 'amd64', runtime: '', components: [] };
 const engineInfo = { ...node.info, version: () => ({ version, ...facts }) };

@@ -2,7 +2,8 @@ import { access, readFile } from 'node:fs/promises';
 import { text } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { downloadTo } from '../client/index.ts';
-import { type BackupContent, readBackup, readConfiguration, restoreHere } from '../daemon/index.ts';
+import { readConfiguration, restoreHere } from '../daemon/index.ts';
+import { type BackupContent, readBackup } from '../node/index.ts';
 import { type SocketOptions, socketOf } from './socket.ts';
 import { version } from './version.ts';
 

@@ -1,29 +1,16 @@
 import { readFile } from 'node:fs/promises';
+import { secureListener } from '../api/index.ts';
 import { messageOf, Refusal } from '../base/index.ts';
 import { nearestName, parseAddress, parseGenericResources, parsePrefix } from '../model/index.ts';
-import { isAddress, isAddressOrPort, unsafeAddresses } from './listen-address.ts';
+import { isAddress, isAddressOrPort, type NodeConfig, splitAddress } from '../node/index.ts';
 
 /** Where the daemon looks when it is not told otherwise. */
 export const CONFIGURATION_FILE = '/etc/ruche/ruche.json';
 
 /** All that an operator can set. Every key of the file has one line in `fields`. */
-export interface Configuration {
-  readonly socket: string;
+export interface Configuration extends NodeConfig {
   /** Members of this group may use the socket, which makes them root on every node. */
   readonly group: string;
-  /** Kept across restarts: the cluster state, images, volumes. Mode 0700. */
-  readonly stateDirectory: string;
-  /** Gone after a reboot: sockets, runtime state of containers. */
-  readonly runDirectory: string;
-  /** Of this node, for the swarm; empty: the machine's. */
-  readonly hostname: string;
-  /** What tasks may reserve on this node; 0: all that the machine has. */
-  readonly offerCpus: number;
-  readonly offerMemoryBytes: number;
-  /** What else tasks may reserve here, as Docker's `node-generic-resources`: `gpu=UUID1`, `ssd=4`. Empty: what the engine says. */
-  readonly nodeGenericResources: readonly string[];
-  readonly engine: 'embedded' | 'docker';
-  readonly dockerSocket: string;
   /** Addresses `host:port` to listen on besides the socket; need `tlsVerify`, or `insecureLoopback` on loopback. */
   readonly listen: readonly string[];
   readonly tlsVerify: boolean;
@@ -33,17 +20,6 @@ export interface Configuration {
   readonly insecureLoopback: boolean;
   /** Where `/metrics`, `/health` and `/ready` are served, `host:port` or a port of loopback; empty: nowhere. */
   readonly metricsAddress: string;
-  readonly insecureRegistries: readonly string[];
-  readonly registryMirrors: readonly string[];
-  readonly preferLocalImages: boolean;
-  /** Directory of images that daemons of this machine share; empty: this one has its own, below the state directory. */
-  readonly sharedImages: string;
-  /** File whose new content says that this host, which shares its kernel with others, has started anew; empty: only the kernel says so. */
-  readonly bootMark: string;
-  readonly labels: readonly string[];
-  /** Addresses or subnets of this machine at which services publish ports, besides loopback; none: all. */
-  readonly publishAddresses: readonly string[];
-  readonly logLevel: 'error' | 'warn' | 'info' | 'debug';
 }
 
 /** Characters of a wrong value that are shown. */
@@ -235,4 +211,17 @@ function unsafeListeners(given: ReadonlyMap<string, unknown>): Refusal[] {
 function shown(value: unknown): string {
   const text = JSON.stringify(value);
   return text.length <= SHOWN_LENGTH ? text : `${text.slice(0, SHOWN_LENGTH)}…`;
+}
+
+/** What is wrong with serving the API on each of these addresses without TLS. */
+function unsafeAddresses(addresses: readonly string[], insecureLoopback: boolean): Refusal[] {
+  return addresses.flatMap((address) => {
+    try {
+      secureListener({ kind: 'tcp', ...splitAddress(address), insecureLoopback });
+      return [];
+    } catch (error) {
+      if (error instanceof Refusal) return [error];
+      throw error;
+    }
+  });
 }

@@ -3,8 +3,6 @@
  * Holds no decision of its own about services, tasks or nodes.
  */
 
-export { type BackupContent, readBackup } from '../node/backup/backup.ts';
-export { ownerOf } from '../node/runtime/embedded/embedded.ts';
 export { CONFIGURATION_FILE, type Configuration, type FlagValues, readConfiguration } from './configuration.ts';
 export { restoreHere } from './restore.ts';
 export { type ReadyReport, type RunOptions, runDaemon } from './run.ts';

@@ -1,8 +1,8 @@
 import { readFile } from 'node:fs/promises';
 import { type ApiListener, secureListener } from '../api/index.ts';
 import { messageOf, Refusal } from '../base/index.ts';
+import { splitAddress } from '../node/index.ts';
 import type { Configuration } from './configuration.ts';
-import { splitAddress } from './listen-address.ts';
 
 /** The addresses that the configuration asks for, with their certificates read. Refuses what would not be safe to serve. */
 export async function tcpListeners(configuration: Configuration): Promise<ApiListener[]> {

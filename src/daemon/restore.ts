@@ -1,7 +1,6 @@
 import { type AddressRequest, resolveAddresses } from '../api/index.ts';
 import { Refusal } from '../base/index.ts';
-import { type BackupContent, restoreBackup } from '../node/backup/backup.ts';
-import { machineInterfaces } from '../node/lifecycle/interfaces.ts';
+import { type BackupContent, machineInterfaces, restoreBackup } from '../node/index.ts';
 import type { Configuration } from './configuration.ts';
 import { systemRandom, wallClock } from './system.ts';
 

@@ -4,23 +4,26 @@ import { release } from 'node:os';
 import { dirname, resolve as resolvePath } from 'node:path';
 import { type Api, type ApiListener, createApi, refuseUnusable, type SwarmMembership } from '../api/index.ts';
 import { messageOf, Refusal } from '../base/index.ts';
-import { backupPort } from '../node/backup/backup.ts';
-import { requireKnownLevel } from '../node/lifecycle/known-level.ts';
-import { requireSameEngine } from '../node/lifecycle/preflight.ts';
-import { SwarmNode } from '../node/lifecycle/swarm-node.ts';
-import { openDocker } from '../node/runtime/docker/docker.ts';
-import { openEmbedded } from '../node/runtime/embedded/embedded.ts';
-import type { EngineContext, NodeEngine } from '../node/runtime/node-engine.ts';
-import { lockState } from '../node/state-lock.ts';
+import {
+  backupPort,
+  type EngineContext,
+  lockState,
+  makeDirectory,
+  type NodeEngine,
+  openDocker,
+  openEmbedded,
+  requireKnownLevel,
+  requireSameEngine,
+  SwarmNode,
+  splitAddressOrPort,
+} from '../node/index.ts';
 import { execOutput } from '../os/index.ts';
 import type { Configuration } from './configuration.ts';
-import { splitAddressOrPort } from './listen-address.ts';
 import { tcpListeners } from './listeners.ts';
 import { createLog, type Log } from './log.ts';
-import { makeDirectory } from './make-directory.ts';
 import { Measures } from './metrics/measures.ts';
 import { DaemonWatch } from './metrics/watch.ts';
-import { systemClock, systemRandom, wallClock } from './system.ts';
+import { systemEnvironment } from './system.ts';
 
 export interface RunOptions {
   readonly version: string;
@@ -90,8 +93,8 @@ async function start(
   const { metricsAddress } = given;
   const watchedAt = metricsAddress === '' ? undefined : splitAddressOrPort(metricsAddress);
   const places = watchedAt === undefined ? listeners : [...listeners, { kind: 'tcp', ...watchedAt } as const];
-  const clock = systemClock();
-  const random = systemRandom;
+  const environment = systemEnvironment();
+  const { clock, wall, random } = environment;
   // Of a daemon that has the state directory too its lock tells more than its socket.
   const isNew = !existsSync(given.stateDirectory);
   if (isNew) await refuseUnusableListeners(places);
@@ -113,7 +116,7 @@ async function start(
   const context = { configuration, clock, random, log, version };
   const node = await openEngine(context);
   started.push({ what: 'engine', stop: () => node.close() });
-  const swarm = await SwarmNode.open({ ...context, wall: wallClock, node, measures, fatal });
+  const swarm = await SwarmNode.open({ ...context, ...environment, node, measures, fatal });
   started.push({ what: 'swarm node', stop: () => swarm.stop() });
   const api = createApi({
     clock,
@@ -121,7 +124,7 @@ async function start(
     log,
     swarm,
     logs: swarm,
-    backup: backupPort(swarm, wallClock, random),
+    backup: backupPort(swarm, wall, random),
     engineInfo: {
       ...node.info,
       info: async (signal) => {

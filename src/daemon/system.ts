@@ -1,5 +1,7 @@
 import { randomBytes, randomFillSync, randomInt } from 'node:crypto';
 import type { Clock, Random } from '../base/index.ts';
+import type { NodeEnvironment } from '../node/index.ts';
+import type { Schedule } from '../rpc/index.ts';
 
 /** Node's longest timer; longer delays would fire at once. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
@@ -47,4 +49,31 @@ function fromStock(length: number): Uint8Array {
   stock.fill(0, used, used + length);
   used += length;
   return taken;
+}
+
+/** Deliveries take so long of a turn of the event loop at most, ms; then sockets, files and timers have their turn. */
+const TURN_MS = 5;
+let turnBegan: number | undefined;
+
+/** In this turn of the event loop while it is young, so that a message costs no wait; two ends that never stop talking starve nobody. */
+export const inFairTurns: Schedule = (deliver) => {
+  const now = performance.now();
+  if (turnBegan === undefined) {
+    turnBegan = now;
+    setImmediate(() => {
+      turnBegan = undefined;
+    });
+  }
+  if (now - turnBegan < TURN_MS) Promise.resolve().then(deliver);
+  else setImmediate(deliver);
+};
+
+/** Returns the real clocks, randomness and scheduling for a node. */
+export function systemEnvironment(): NodeEnvironment {
+  return {
+    clock: systemClock(),
+    wall: wallClock,
+    random: systemRandom,
+    schedule: inFairTurns,
+  };
 }

@@ -3,7 +3,7 @@ import { open, readdir, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Refusal } from '../base/index.ts';
-import { ownerOf } from '../daemon/index.ts';
+import { ownerOf } from '../node/index.ts';
 import {
   findHelperProcesses,
   helperProgram,

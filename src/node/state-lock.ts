@@ -1,7 +1,6 @@
-import { type FileHandle, open, readdir, readFile } from 'node:fs/promises';
+import { type FileHandle, mkdir, open, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf, Refusal } from '../base/index.ts';
-import { makeDirectory } from '../daemon/make-directory.ts';
 import { tryLock } from '../os/index.ts';
 
 /**
@@ -45,4 +44,15 @@ async function holderOf(handle: FileHandle): Promise<number | undefined> {
     }
   }
   return undefined;
+}
+
+/** Makes a directory of the daemon's own where it is not there; `flag` chooses another one. */
+export async function makeDirectory(path: string, { flag, mode }: { flag: string; mode: number }): Promise<void> {
+  try {
+    await mkdir(path, { recursive: true, mode });
+  } catch (cause) {
+    const { code } = cause as NodeJS.ErrnoException; // what `mkdir` fails with
+    const reason = code === 'EEXIST' || code === 'ENOTDIR' ? 'a file is in its place' : messageOf(cause);
+    throw new Refusal('directory-unusable', { path, flag, reason, cause });
+  }
 }

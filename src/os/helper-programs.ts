@@ -12,7 +12,7 @@ export const HELPER_ENTRIES = {
   netd: 'src/network/netd/main.ts',
   launcher: 'src/engine/embedded/host/launcher-main.ts',
   'file-worker': 'src/engine/embedded/host/file-worker-main.ts',
-  raft: 'src/node/lifecycle/raft-thread-main.ts',
+  raft: 'src/daemon/raft-thread-main.ts',
   'lab-ports': 'src/lab/ports-main.ts',
 } as const;
 

@@ -35,25 +35,9 @@ export const allowedImports: Readonly<Record<string, readonly string[]>> = {
     'diagnostics',
   ],
   client: ['base'],
-  lab: ['base', 'os', 'client', 'node', 'daemon'],
+  lab: ['base', 'os', 'client', 'node'],
   cli: ['base', 'os', 'model', 'api', 'client', 'engine', 'diagnostics', 'node', 'daemon', 'lab'],
-  daemon: [
-    'base',
-    'model',
-    'os',
-    'store',
-    'control',
-    'network',
-    'engine',
-    'wal',
-    'ca',
-    'rpc',
-    'agent',
-    'replication',
-    'manager',
-    'api',
-    'node',
-  ],
+  daemon: ['base', 'model', 'os', 'store', 'ca', 'rpc', 'replication', 'manager', 'api', 'node'],
 };
 
 /** Folders that import no `node:*` and name no clock, chance or process. */

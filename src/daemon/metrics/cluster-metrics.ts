@@ -1,6 +1,5 @@
 import type { ManagerFigures } from '../../manager/index.ts';
-import type { Facts } from './facts.ts';
-import { byNodeState, byTaskState, durations, gauge } from './metric.ts';
+import { byNodeState, byTaskState, durations, type Facts, gauge } from './metric.ts';
 import type { Metric, Sample } from './text-format.ts';
 
 /** What a manager knows of the cluster; of any other node nothing. */

@@ -1,6 +1,5 @@
 import type { EngineInfo } from '../../api/index.ts';
-import type { Facts } from './facts.ts';
-import { byNodeState, byTaskState, durations, gauge } from './metric.ts';
+import { byNodeState, byTaskState, durations, type Facts, gauge } from './metric.ts';
 import type { Metric } from './text-format.ts';
 
 /**

@@ -1,6 +1,20 @@
+import type { EngineInfo } from '../../api/index.ts';
 import { type NodeState, type TaskState, taskStateOrder } from '../../model/index.ts';
+import type { MemberReport } from '../../node/index.ts';
 import type { Histogram } from './histogram.ts';
+import type { Measures } from './measures.ts';
 import type { Metric, Sample } from './text-format.ts';
+
+/** All that the metrics of one answer are made of. */
+export interface Facts {
+  readonly version: string;
+  readonly measures: Measures;
+  readonly isReady: boolean;
+  /** While the node is in a swarm. */
+  readonly member: MemberReport | undefined;
+  /** What the container engine says of itself; absent where it does not, and while the daemon starts. */
+  readonly engine: EngineInfo | undefined;
+}
 
 type Value = number | boolean | readonly Sample[] | undefined;
 

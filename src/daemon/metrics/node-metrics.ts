@@ -1,8 +1,7 @@
 import { readdirSync } from 'node:fs';
 import { validUntil } from '../../ca/index.ts';
-import type { MemberReport } from '../../node/lifecycle/member-report.ts';
-import type { Facts } from './facts.ts';
-import { counter, durations, gauge } from './metric.ts';
+import type { MemberReport } from '../../node/index.ts';
+import { counter, durations, type Facts, gauge } from './metric.ts';
 import type { Metric } from './text-format.ts';
 
 /** What any daemon tells of itself and of its place in a swarm. */

@@ -1,6 +1,6 @@
 import type { SwarmMembership } from '../../api/index.ts';
 import type { Manager } from '../../manager/index.ts';
-import type { MemberReport } from '../../node/lifecycle/member-report.ts';
+import type { MemberReport } from '../../node/index.ts';
 
 /** A write to the disk that takes longer will not come to its end by itself, ms. */
 const HUNG_DISK_MS = 10_000;

@@ -3,13 +3,13 @@ import type { AddressInfo } from 'node:net';
 import type { EngineInfo, SwarmMembership } from '../../api/index.ts';
 import type { Cancel } from '../../base/index.ts';
 import type { Manager } from '../../manager/index.ts';
-import type { MemberReport } from '../../node/lifecycle/member-report.ts';
+import type { MemberReport } from '../../node/index.ts';
 import type { Commit } from '../../store/index.ts';
 import type { Log } from '../log.ts';
 import { clusterMetrics } from './cluster-metrics.ts';
 import { dockerMetrics } from './docker-metrics.ts';
+import type { Histogram } from './histogram.ts';
 import { createWatchServer } from './http.ts';
-import { watchLoopDelay } from './loop-delay.ts';
 import type { Measures } from './measures.ts';
 import { nodeMetrics } from './node-metrics.ts';
 import { healthProblem, type Problem, readinessProblem } from './readiness.ts';
@@ -122,4 +122,22 @@ export class DaemonWatch {
     const facts = { version, measures, isReady: this.#readiness() === undefined, member, engine };
     return formatMetrics([...nodeMetrics(facts), ...clusterMetrics(facts), ...dockerMetrics(facts)]);
   }
+}
+
+/** Between two looks, ms: a stall of twice as long is seen for certain, and looking takes a thousandth of a processor. */
+const LOOK_MS = 20;
+
+/** Looks by how much the event loop is late, until cancelled. */
+function watchLoopDelay(histogram: Histogram): Cancel {
+  let timer: NodeJS.Timeout;
+  const look = (): void => {
+    const due = performance.now() + LOOK_MS;
+    timer = setTimeout(() => {
+      histogram.observe(Math.max(0, performance.now() - due) / 1000);
+      look();
+    }, LOOK_MS);
+    timer.unref();
+  };
+  look();
+  return () => clearTimeout(timer);
 }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { parseConfiguration } from '../../daemon/configuration.ts';
-import { examine, groupFinding, lookBy, programFinding, programs } from './checks.ts';
-import { formatFindings } from './report.ts';
+import { formatFindings } from '../findings.ts';
+import { engineRestart, examine, groupFinding, lookBy, programFinding, programs } from './checks.ts';
 
 const configuration = parseConfiguration('{}', 'test');
 
@@ -51,4 +51,10 @@ test('with a Docker Engine what the built-in one needs is not asked for', async 
   const names = findings.map(({ name }) => name);
   expect(names).toEqual(['root', 'group', 'flock', 'Docker Engine', 'WireGuard', 'netfilter', 'cgroups', 'disk']);
   expect(findings[3]).toMatchObject({ state: 'missing', detail: 'no socket at /nonexistent.sock' });
+});
+
+test('an engine that takes its containers along when it restarts is asked for live-restore', () => {
+  expect(engineRestart({ LiveRestoreEnabled: false }).mend).toContain('"live-restore": true');
+  expect(engineRestart({ LiveRestoreEnabled: true })).toMatchObject({ state: 'ok' });
+  expect(engineRestart(undefined).detail).toContain('not looked at');
 });

@@ -1,9 +1,8 @@
 import { access, readdir, readFile, statfs } from 'node:fs/promises';
 import { release } from 'node:os';
 import { messageOf } from '../../base/index.ts';
-import type { Configuration } from '../../daemon/configuration.ts';
+import type { Finding } from '../findings.ts';
 import { examineRuleKinds } from '../network/rule-kinds.ts';
-import type { Finding } from './finding.ts';
 import {
   appArmorFinding,
   overlayFinding,
@@ -12,7 +11,15 @@ import {
   wireguardFinding,
 } from './kernel.ts';
 
-type Check = (configuration: Configuration) => Promise<Finding>;
+/** The daemon settings that determine what the host must provide. */
+interface HostSettings {
+  readonly engine: 'embedded' | 'docker';
+  readonly dockerSocket: string;
+  readonly stateDirectory: string;
+  readonly group: string;
+}
+
+type Check = (configuration: HostSettings) => Promise<Finding>;
 
 interface Program {
   readonly name: string;
@@ -187,7 +194,7 @@ const dockerEngine: Check = async ({ dockerSocket }) => {
 };
 
 /** Looks at everything that this configuration needs of the machine. Changes nothing. */
-export function examine(configuration: Configuration): Promise<Finding[]> {
+export function examine(configuration: HostSettings): Promise<Finding[]> {
   const engine =
     configuration.engine === 'docker'
       ? [dockerEngine, wireguard]
@@ -198,7 +205,7 @@ export function examine(configuration: Configuration): Promise<Finding[]> {
 }
 
 /** One look that fails, for want of rights or of what it looks at, must not cost the others. */
-export async function lookBy(check: Check, configuration: Configuration): Promise<Finding> {
+export async function lookBy(check: Check, configuration: HostSettings): Promise<Finding> {
   try {
     return await check(configuration);
   } catch (error) {
@@ -215,4 +222,18 @@ async function firstThere(files: readonly string[]): Promise<string | undefined>
     if (there) return file;
   }
   return undefined;
+}
+
+/** Whether containers outlive a restart of their engine, by what `docker info` says; nothing where nobody answered. */
+export function engineRestart(info: { readonly LiveRestoreEnabled?: boolean } | undefined): Finding {
+  const name = 'engine restart';
+  if (info === undefined) return { name, state: 'note', detail: 'not looked at: the daemon does not answer' };
+  if (info.LiveRestoreEnabled === true)
+    return { name, state: 'ok', detail: 'containers and their connections outlive it' };
+  return {
+    name,
+    state: 'note',
+    detail: 'ends all containers of this node: its tasks fail then, and start again',
+    mend: 'set "live-restore": true in /etc/docker/daemon.json, then systemctl reload docker',
+  };
 }

@@ -1,4 +1,4 @@
-import type { Finding } from './finding.ts';
+import type { Finding } from '../findings.ts';
 
 /**
  * Whether the kernel can mount overlayfs, from `/proc/filesystems` and the `modules.dep` of the running kernel. A module that is not

@@ -5,18 +5,11 @@ import { connect } from 'node:net';
 import { setTimeout } from 'node:timers/promises';
 import { DEFAULT_DATA_PATH_PORT } from '../../model/index.ts';
 import { followProgram, NAME_SERVER, tableOf } from '../../network/index.ts';
+import type { Finding } from '../findings.ts';
 import { type Run, runHere, type SeenNetwork, seenNetworks } from './inspect.ts';
 import { answersEcho, answersNames, answersTcp } from './probes.ts';
 import { FIREWALLD_TABLE, firewallsIn, type KnownFirewall, openingOf } from './remediation.ts';
 import { blockedIn, noTracing, tracing } from './trace.ts';
-
-/** One thing that was looked at. `mend`: what puts it right. */
-export interface NetworkFinding {
-  readonly name: string;
-  readonly state: 'ok' | 'note' | 'missing';
-  readonly detail: string;
-  readonly mend?: string;
-}
 
 /** So many others are asked: a node of a large cluster has hundreds. */
 const MOST_NODES = 20;
@@ -26,11 +19,11 @@ const CONNECT_TIMEOUT_MS = 1_000;
 const MARK_MS = 25;
 const MOST_MARKS = 100;
 
-const ok = (name: string, detail: string): NetworkFinding => ({ name, state: 'ok', detail });
-const bad = (name: string, detail: string, mend: string): NetworkFinding => ({ name, state: 'missing', detail, mend });
+const ok = (name: string, detail: string): Finding => ({ name, state: 'ok', detail });
+const bad = (name: string, detail: string, mend: string): Finding => ({ name, state: 'missing', detail, mend });
 
 /** Follows the ways of a node's packets, from its tasks to other nodes, outside and back, and says what holds them up. */
-export async function examineNetworks(run: Run = runHere): Promise<readonly NetworkFinding[]> {
+export async function examineNetworks(run: Run = runHere): Promise<readonly Finding[]> {
   const networks = await seenNetworks(run);
   const [first] = networks;
   if (first === undefined)
@@ -59,8 +52,8 @@ async function traced(
   run: Run,
   port: number,
   firewalls: readonly KnownFirewall[],
-  probe: () => Promise<readonly NetworkFinding[]>,
-): Promise<readonly NetworkFinding[]> {
+  probe: () => Promise<readonly Finding[]>,
+): Promise<readonly Finding[]> {
   let trace = '';
   const data = (chunk: Buffer) => {
     trace += chunk;
@@ -96,7 +89,7 @@ async function untilTraced(port: number, isTraced: (sent: string) => boolean): P
   }
 }
 
-async function rulesThere(run: Run): Promise<NetworkFinding> {
+async function rulesThere(run: Run): Promise<Finding> {
   const table = tableOf('inet');
   const isThere = await run(['nft', 'list', 'table', ...table.split(' ')]).then(
     () => true,
@@ -106,7 +99,7 @@ async function rulesThere(run: Run): Promise<NetworkFinding> {
   return bad('rules', `there is no table ${table}`, 'start the daemon, which makes it: systemctl start ruche');
 }
 
-async function forwards(): Promise<NetworkFinding> {
+async function forwards(): Promise<Finding> {
   const isOn = (await readFile('/proc/sys/net/ipv4/ip_forward', 'utf8')).trim() === '1';
   if (isOn) return ok('forwarding', 'net.ipv4.ip_forward = 1');
   return bad('forwarding', 'this machine passes no packets on', 'sysctl -w net.ipv4.ip_forward=1');
@@ -118,7 +111,7 @@ async function reaches(
   node: string,
   networks: readonly SeenNetwork[],
   firewalls: readonly KnownFirewall[],
-): Promise<NetworkFinding> {
+): Promise<Finding> {
   const name = `node ${node}`;
   if (node.includes(':')) return { name, state: 'note', detail: 'not looked at: its address is one of IPv6' };
   const shared = networks.filter(({ others }) => others.has(node));
@@ -161,7 +154,7 @@ async function deviceTo(run: Run, address: string): Promise<string> {
 }
 
 /** From a task that has one to another machine, under this one's address. */
-async function wayOut(run: Run, { tasks }: SeenNetwork, nodes: readonly string[]): Promise<NetworkFinding> {
+async function wayOut(run: Run, { tasks }: SeenNetwork, nodes: readonly string[]): Promise<Finding> {
   const name = 'way out';
   const routes = await Promise.all(tasks.map((task) => run(['ip', '-n', task, 'route', 'show', 'default'])));
   const namespace = tasks.find((_, at) => routes[at] !== '');
@@ -180,7 +173,7 @@ async function wayOut(run: Run, { tasks }: SeenNetwork, nodes: readonly string[]
   return bad(name, `this machine reaches ${address}, its tasks do not`, mend);
 }
 
-async function names({ tasks }: SeenNetwork): Promise<readonly NetworkFinding[]> {
+async function names({ tasks }: SeenNetwork): Promise<readonly Finding[]> {
   const [namespace] = tasks;
   if (namespace === undefined) return [];
   if (await answersNames({ namespace, address: NAME_SERVER })) return [ok('names', 'are answered')];
@@ -189,7 +182,7 @@ async function names({ tasks }: SeenNetwork): Promise<readonly NetworkFinding[]>
 }
 
 /** The ports that this node publishes, each by its own address. */
-async function publishedPorts(run: Run): Promise<readonly NetworkFinding[]> {
+async function publishedPorts(run: Run): Promise<readonly Finding[]> {
   const set = await run(['nft', 'list', 'set', ...tableOf('inet').split(' '), 'published']).catch(() => '');
   const ports = [...set.matchAll(/tcp \. (\d+)/g)].map(([, port]) => Number(port)).slice(0, MOST_PORTS);
   return Promise.all(

@@ -1,5 +1,4 @@
 import { messageOf } from '../../base/index.ts';
-import type { Log } from '../../daemon/log.ts';
 import { mtuAt } from '../../network/index.ts';
 import { answersEcho } from './probes.ts';
 
@@ -26,7 +25,7 @@ export interface Probe {
  */
 export async function warnOfNarrowWay(
   { manager: address, own }: Way,
-  log: Pick<Log, 'warn'>,
+  log: { readonly warn: (fields: Readonly<Record<string, unknown>>, message: string) => void },
   probe: Probe = { mtuAt, answersEcho },
 ): Promise<void> {
   const bytes = probe.mtuAt(own);

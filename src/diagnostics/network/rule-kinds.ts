@@ -1,4 +1,5 @@
-import type { NetworkFinding } from './examine.ts';
+import type { Clock, Instant } from '../../base/index.ts';
+import type { Finding } from '../findings.ts';
 import { type Run, runHere } from './inspect.ts';
 
 const FILTER = 'type filter hook prerouting priority 0;';
@@ -40,7 +41,7 @@ export function hasTproxy(run: Run): Promise<boolean> {
 }
 
 /** Whether the kernel takes each kind of rule that networks are made of. Needs root and `nft`, and rejects without; changes no rules. */
-export async function examineRuleKinds(run: Run = runHere): Promise<NetworkFinding> {
+export async function examineRuleKinds(run: Run = runHere): Promise<Finding> {
   const name = 'netfilter';
   await run([...APART, '--version']);
   const lacking: string[] = [];
@@ -54,4 +55,30 @@ export async function examineRuleKinds(run: Run = runHere): Promise<NetworkFindi
     };
   if (await hasTproxy(run)) return { name, state: 'ok', detail: 'takes all rules of networks' };
   return { name, state: 'note', detail: `without CONFIG_NFT_TPROXY: ${WITHOUT_TPROXY}` };
+}
+
+/** For how long a no counts, ms: the try may have failed for another reason, and a module may have come since. */
+export const NO_HOLDS_MS = 60_000;
+
+export interface TproxyProbeOptions {
+  readonly run: Run;
+  readonly clock: Pick<Clock, 'now'>;
+  readonly log: { readonly warn: (facts: Readonly<Record<string, unknown>>, event: string) => void };
+}
+
+/** As `hasTproxy`, for each change of the networks: a yes is kept, a no for a while, and the first one is logged. Never rejects. */
+export function tproxyProbe({ run, clock, log }: TproxyProbeOptions): () => Promise<boolean> {
+  let answer: Promise<boolean> | undefined;
+  let holdsUntil: Instant = Number.POSITIVE_INFINITY;
+  const ask = async (isFirst: boolean): Promise<boolean> => {
+    holdsUntil = Number.POSITIVE_INFINITY;
+    if (await hasTproxy(run)) return true;
+    holdsUntil = clock.now() + NO_HOLDS_MS;
+    if (isFirst) log.warn({ effect: WITHOUT_TPROXY }, 'the kernel took no tproxy rule');
+    return false;
+  };
+  return () => {
+    if (answer === undefined || clock.now() >= holdsUntil) answer = ask(answer === undefined);
+    return answer;
+  };
 }

@@ -1,5 +1,6 @@
 import { createReadStream } from 'node:fs';
 import { access } from 'node:fs/promises';
+import { connect } from 'node:net';
 import type { BackupPort } from '../../api/index.ts';
 import { type Clock, type Random, Refusal } from '../../base/index.ts';
 import {
@@ -13,19 +14,17 @@ import {
   trustedRoots,
   writeKeyFile,
 } from '../../ca/index.ts';
-import type { Configuration } from '../../daemon/configuration.ts';
 import { epochAfter, managerNode } from '../../manager/index.ts';
-import { certificateExpiryMs, levelRefusal, type NodeId, newId, timestamp } from '../../model/index.ts';
+import { certificateExpiryMs, levelRefusal, type Node, type NodeId, newId, timestamp } from '../../model/index.ts';
 import { Store, snapshotSlices } from '../../store/index.ts';
 import { DATA_KEY_BYTES, openLog, openNodeDisk } from '../../wal/index.ts';
+import { machineInterfaces, withPort } from '../address.ts';
+import type { NodeConfig } from '../context.ts';
 import { interfaceOf } from '../lifecycle/address-change.ts';
-import { machineInterfaces } from '../lifecycle/interfaces.ts';
-import { livingManagers } from '../lifecycle/living-managers.ts';
 import { type Member, writeMember } from '../lifecycle/member-file.ts';
 import { rucheVersion } from '../lifecycle/node-description.ts';
 import { SwarmDirectory } from '../lifecycle/swarm-directory.ts';
 import type { SwarmNode } from '../lifecycle/swarm-node.ts';
-import { withPort } from '../lifecycle/with-port.ts';
 import { lockState } from '../state-lock.ts';
 
 /** Gives out the whole state of the swarm, sealed with a passphrase, or with the unlock key where there is one. */
@@ -59,7 +58,7 @@ export async function readBackup(file: string, passphrase: string): Promise<Back
 export interface RestoreOptions {
   readonly file: string;
   readonly passphrase: string;
-  readonly configuration: Pick<Configuration, 'stateDirectory'>;
+  readonly configuration: Pick<NodeConfig, 'stateDirectory'>;
   /** Where the restored manager is reached, and listens. */
   readonly place: Pick<Member, 'advertiseHost' | 'advertisePort' | 'listenHost' | 'listenPort'>;
   readonly wall: Pick<Clock, 'now'>;
@@ -170,4 +169,23 @@ async function writeLog(directory: SwarmDirectory, store: Store, dataKey: Uint8A
 
 async function* slicesOf(store: Store): AsyncGenerator<Uint8Array> {
   yield* snapshotSlices(store.hold());
+}
+
+/** A manager's kernel takes a connection at once, however busy it is, ms. */
+const ANSWER_MS = 2_000;
+
+/** The addresses of those managers among these nodes at which somebody listens. */
+async function livingManagers(nodes: readonly Node[]): Promise<readonly string[]> {
+  const addresses = nodes.flatMap(({ ManagerStatus }) => ManagerStatus?.Addr ?? []);
+  const answers = await Promise.all(addresses.map(isListenedAt));
+  return addresses.filter((_, at) => answers[at]);
+}
+
+function isListenedAt(address: string): Promise<boolean> {
+  const [, host = '', port = ''] = /^\[?(.*?)\]?:(\d+)$/.exec(address) ?? [];
+  const socket = connect({ host, port: Number(port), timeout: ANSWER_MS });
+  return new Promise<boolean>((resolve) => {
+    socket.once('connect', () => resolve(true));
+    for (const failure of ['error', 'timeout']) socket.once(failure, () => resolve(false));
+  }).finally(() => socket.destroy());
 }

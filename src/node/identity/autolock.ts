@@ -1,8 +1,8 @@
 import { type Cancel, type Clock, messageOf } from '../../base/index.ts';
 import { type Lock, lockOf } from '../../ca/index.ts';
-import type { Log } from '../../daemon/log.ts';
 import type { Manager } from '../../manager/index.ts';
 import type { Cluster } from '../../model/index.ts';
+import type { Log } from '../context.ts';
 import type { NodeIdentity } from './node-identity.ts';
 
 /** Until a key file that could not be written is tried again, ms: the disk may be full. */

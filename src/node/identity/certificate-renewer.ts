@@ -1,8 +1,8 @@
 import { type Cancel, type Clock, messageOf, type Random } from '../../base/index.ts';
 import { newSigningRequest, renewalPauseMs, renewalReason, renewalTime } from '../../ca/index.ts';
-import type { Log } from '../../daemon/log.ts';
 import type { NewCertificate } from '../../manager/index.ts';
 import type { NodeRole } from '../../model/index.ts';
+import type { Log } from '../context.ts';
 import type { NodeIdentity } from './node-identity.ts';
 
 /** The clock is looked at again so often, ms: it is set, and machines sleep. What a manager signed for itself before that may have ended then. */

@@ -1,10 +1,10 @@
 import { messageOf, Refusal, Semaphore, Unavailable } from '../../base/index.ts';
-import type { Log } from '../../daemon/log.ts';
 import { type Fetched, imageIdOf } from '../../engine/index.ts';
 import type { Manager } from '../../manager/index.ts';
 import type { NodeId } from '../../model/index.ts';
 import { imageArchive, imageById, imageHeld, type Peers, type Stream } from '../../rpc/index.ts';
 import type { View } from '../../store/index.ts';
+import type { Log } from '../context.ts';
 import type { NodeEngine } from '../runtime/node-engine.ts';
 import { type ImageSearch, notBrought } from './image-search.ts';
 

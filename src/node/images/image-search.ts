@@ -1,9 +1,9 @@
 import { type Clock, type Instant, messageOf, Refusal, Unavailable } from '../../base/index.ts';
-import type { Log } from '../../daemon/log.ts';
 import { onlyImage } from '../../engine/embedded/images/index.ts';
 import type { Engine, Fetched, ImageArchives } from '../../engine/index.ts';
 import type { NodeId } from '../../model/index.ts';
 import { imageById, imageHeld, type Peers } from '../../rpc/index.ts';
+import type { Log } from '../context.ts';
 
 /** Workers that are asked at the same time. */
 const ASKED_AT_ONCE = 64;

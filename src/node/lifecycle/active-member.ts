@@ -1,32 +1,68 @@
 import { type Agent, createAgent, type ToldOfCluster } from '../../agent/index.ts';
-import { messageOf, Refusal, Unavailable } from '../../base/index.ts';
+import { type Instant, messageOf, Refusal, Unavailable } from '../../base/index.ts';
 import type { ContainerLogOptions, ContainerLogRecord } from '../../engine/index.ts';
 import type { Manager, NewCertificate } from '../../manager/index.ts';
-import type { NodeId, NodeRole, Task } from '../../model/index.ts';
+import type { ClusterId, NodeId, NodeRole, Task } from '../../model/index.ts';
 import { agentTransport, certificateRenew, type Peers, type RemoteManager } from '../../rpc/index.ts';
+import type { Commit, Transaction } from '../../store/index.ts';
+import { withPort } from '../address.ts';
+import type { MemberContext } from '../context.ts';
 import { Renewer } from '../identity/certificate-renewer.ts';
 import { NodeIdentity } from '../identity/node-identity.ts';
 import { judgeAsNode } from '../identity/peer-authorization.ts';
 import { openPeers } from '../identity/peers.ts';
 import { fetchImage, serveImages } from '../images/image-exchange.ts';
 import { ImageSearch } from '../images/image-search.ts';
-import { AgentWay } from './agent-transport.ts';
-import { AskPace } from './ask-pace.ts';
+import { AgentWay, AskPace } from './agent-transport.ts';
 import { attachmentsOf } from './attachments.ts';
+import { isTokenOf, managerAt } from './join.ts';
 import { KnownManagers, managerAddress } from './known-managers.ts';
-import type { LiveMemberOptions } from './live-member-options.ts';
 import type { ManagerPart } from './manager-component.ts';
 import type { Member } from './member-file.ts';
-import type { MemberReport } from './member-report.ts';
 import { asConfigured, dataPathOf, withInternal } from './node-description.ts';
-import { resign, resignElsewhere } from './resign.ts';
 import { RoleFollower } from './role-reconciler.ts';
+import { resign, resignElsewhere } from './role-requests.ts';
 import { serveNodes } from './rpc-handlers.ts';
-import { remoteTaskOutput } from './task-output.ts';
+import type { SwarmDirectory } from './swarm-directory.ts';
+import { remoteTaskOutput } from './task-logs.ts';
 import { agentBasics, endTasks } from './teardown.ts';
 import { waitUntil } from './wait.ts';
-import { isTokenOf, managerAt } from './way-back.ts';
-import { withPort } from './with-port.ts';
+
+export interface MemberHooks {
+  readonly onCommit: (commit: Commit) => void;
+  readonly onSession: () => void;
+  /** The cluster does not know the node any more. */
+  readonly onRemoved: (reason: string) => void;
+  /** Writes down what the node is now; it is durable when this resolves. */
+  readonly keep: (member: Member) => Promise<void>;
+}
+
+export interface LiveMemberOptions extends MemberHooks {
+  readonly context: MemberContext;
+  readonly directory: SwarmDirectory;
+  readonly member: Member;
+  /** The first entry of the swarm that this node begins. */
+  readonly first?: Transaction | undefined;
+  /** Of a manager whose keys are locked. */
+  readonly unlockKey?: string | undefined;
+}
+
+/** What a node knows of how it takes part in its swarm, for those who watch over it. */
+export interface MemberReport {
+  readonly nodeId: NodeId;
+  readonly clusterId: ClusterId;
+  /** What the cluster counts on. */
+  readonly role: NodeRole;
+  /** Why no manager holds a session of its agent; `undefined` while one does. */
+  readonly sessionProblem: string | undefined;
+  /** Once its part as a manager has started. */
+  readonly manager: Manager | undefined;
+  /** Whether that has all that the cluster knows, and not a state of long ago. */
+  readonly isCurrent: boolean;
+  readonly certificateUntil: Instant;
+  /** PEM, those that it trusts. */
+  readonly rootCertificates: readonly string[];
+}
 
 /** What the manager that a node is told to return to may take to let it in, ms. */
 const RETURN_TIMEOUT_MS = 15_000;
@@ -76,6 +112,7 @@ export class LiveMember {
     this.#way = new AgentWay({
       manager: () => this.manager,
       ownAddress: member.advertiseHost,
+      schedule: context.schedule,
       remote: agentTransport({ peers: this.#peers, clock, random, manager: () => this.#known.next() }),
       hasOthers: () => this.#known.hasOthers,
     });

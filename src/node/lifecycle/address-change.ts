@@ -1,6 +1,6 @@
 import { isIP } from 'node:net';
+import { machineInterfaces } from '../address.ts';
 import type { MemberContext } from '../context.ts';
-import { machineInterfaces } from './interfaces.ts';
 import { type Member, writeMember } from './member-file.ts';
 import type { SwarmDirectory } from './swarm-directory.ts';
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { memoryTransport } from '../../rpc/index.ts';
-import { AgentWay } from './agent-transport.ts';
+import { AgentWay, AskPace } from './agent-transport.ts';
 
 const { signal } = new AbortController();
 
@@ -11,6 +11,7 @@ test('an agent goes to the manager of its node, every other time to another one,
   const way = new AgentWay({
     manager: () => (isManager ? own : undefined),
     ownAddress: '192.0.2.1',
+    schedule: queueMicrotask,
     remote: memoryTransport(() => went.push('other')),
     hasOthers: () => hasOthers,
   });
@@ -35,6 +36,7 @@ test('one that is sent elsewhere while it connects does not stay where it arrive
   const way = new AgentWay({
     manager: () => undefined,
     ownAddress: '192.0.2.1',
+    schedule: queueMicrotask,
     remote: {
       connect: (until) => {
         const name = target;
@@ -48,4 +50,12 @@ test('one that is sent elsewhere while it connects does not stay where it arrive
   way.goElsewhere('another one has news');
   (await connecting).close('done');
   await expect.poll(() => events).toEqual(['left former', 'left survivor']);
+});
+
+test('a node that is refused all the time asks ever more rarely, and after a quiet time soon again', () => {
+  const pace = new AskPace();
+  const askedAt = (from: number, seconds: number) =>
+    Array.from({ length: seconds }, (_, second) => second).filter((second) => pace.take((from + second) * 1_000));
+  expect(askedAt(0, 100)).toEqual([0, 2, 6, 14, 30, 60, 90]);
+  expect(askedAt(200, 10)).toEqual([0, 2, 6]);
 });

@@ -1,6 +1,6 @@
+import type { Instant } from '../../base/index.ts';
 import type { Manager } from '../../manager/index.ts';
-import { type AgentConnection, memoryTransport, type Transport } from '../../rpc/index.ts';
-import { inFairTurns } from './fair-turns.ts';
+import { type AgentConnection, memoryTransport, type Schedule, type Transport } from '../../rpc/index.ts';
 
 export interface AgentWayOptions {
   /** Of this node, while it is one. */
@@ -8,6 +8,8 @@ export interface AgentWayOptions {
   /** Without port. */
   readonly ownAddress: string;
   readonly remote: Transport;
+  /** Delivers messages to and from the local manager. */
+  readonly schedule: Schedule;
   /** Whether there are other managers to go to. */
   readonly hasOthers: () => boolean;
 }
@@ -52,13 +54,33 @@ export class AgentWay implements Transport {
 
   async #connectNext(signal: AbortSignal): Promise<AgentConnection> {
     this.#sentAway = undefined;
-    const { manager, remote, hasOthers, ownAddress: address } = this.#options;
+    const { manager, remote, hasOthers, schedule, ownAddress: address } = this.#options;
     const own = manager();
     const isOwn = own !== undefined && (this.#isOwnNext || !hasOthers());
     this.#isOwnNext = !isOwn;
     if (!isOwn) return await remote.connect(signal);
-    const transport = memoryTransport((connection) => own.acceptAgent(connection, { address }), inFairTurns);
+    const transport = memoryTransport((connection) => own.acceptAgent(connection, { address }), schedule);
     this.#own = await transport.connect(signal);
     return this.#own;
+  }
+}
+
+/** After the first question, ms. It may have got no answer, and meanwhile former managers go on as a swarm of their own. */
+const FIRST_REST_MS = 2_000;
+/** After many, ms: each costs the node's agent a session. */
+const LONGEST_REST_MS = 30_000;
+
+/** When a node asks a manager that takes it for none: at once, and ever more rarely as long as that goes on. */
+export class AskPace {
+  #nextAt: Instant = Number.NEGATIVE_INFINITY;
+  #restMs = FIRST_REST_MS;
+
+  /** Whether to ask now; counts it as done if so. */
+  take(now: Instant): boolean {
+    if (now < this.#nextAt) return false;
+    const isAnew = now > this.#nextAt + LONGEST_REST_MS;
+    this.#restMs = isAnew ? FIRST_REST_MS : Math.min(2 * this.#restMs, LONGEST_REST_MS);
+    this.#nextAt = now + this.#restMs;
+    return true;
   }
 }

@@ -1,17 +1,14 @@
 import { type Cancel, type Clock, type Instant, messageOf } from '../../base/index.ts';
 import { type AskManager, epochAfter, type Manager, startManager } from '../../manager/index.ts';
-import type { NodeId } from '../../model/index.ts';
-import { LogThread, PeerNews } from '../../replication/index.ts';
+import type { ClusterInternal, Node, NodeId } from '../../model/index.ts';
+import { LogThread, type ManagerLog, PeerNews } from '../../replication/index.ts';
 import { networksKnown, type Peers, type RemoteManager } from '../../rpc/index.ts';
 import type { Commit, Transaction } from '../../store/index.ts';
 import type { MemberContext } from '../context.ts';
 import { LockFollower } from '../identity/autolock.ts';
 import type { NodeIdentity } from '../identity/node-identity.ts';
 import { SETTLING_MS } from '../identity/peer-authorization.ts';
-import { followLevel } from './level-follower.ts';
-import { disconnectLost, reconsiderSoon } from './lost-peers.ts';
 import type { Member } from './member-file.ts';
-import { newestState } from './newest-state.ts';
 import { rucheVersion } from './node-description.ts';
 import type { SwarmDirectory } from './swarm-directory.ts';
 
@@ -199,7 +196,7 @@ function startThread(
   });
 }
 
-interface Log {
+interface RaftHost {
   readonly thread: LogThread;
   readonly onRestored: () => void;
 }
@@ -207,7 +204,7 @@ interface Log {
 function openManager(
   { clock, wall, random, log, fatal, measures, version }: MemberContext,
   { member, identity, first, onRemoved, peers }: ManagerPartOptions,
-  { thread, onRestored }: Log,
+  { thread, onRestored }: RaftHost,
 ): Promise<Manager> {
   const { nodeId, isSurvivor = false, epoch = epochAfter(1, wall.now()) } = member;
   const begun = { ...(first && { bootstrap: first }), ...(isSurvivor && { survivorEpoch: epoch }) };
@@ -225,4 +222,97 @@ function openManager(
     (await peers.call(manager, networksKnown, change, { signal })).index;
   const ports = { clock, wall, random, log, line: thread.line, runs: rucheVersion(version), askManager };
   return startManager({ nodeId, ...ports, ...begun, ...snapshots, timeCommit, onRestored, onRemoved, onFatal: fatal });
+}
+
+interface Notes {
+  readonly keep: (change: Partial<Member>) => Promise<void>;
+  readonly log: Pick<ManagerLog, 'info' | 'warn'>;
+}
+
+/**
+ * Writes the feature level of a manager's cluster beside its log, now and whenever it rises: the log itself may be nothing that a version which does
+ * not know the level can read.
+ */
+export function followLevel(manager: Pick<Manager, 'view' | 'watch'>, member: Member, { keep, log }: Notes): void {
+  let known = member.featureLevel ?? 0;
+  const look = (): void => {
+    const { FeatureLevel: featureLevel, FeatureVersion: featureVersion } = manager.view().cluster()?.Internal ?? none;
+    // One that is behind finds older levels on the way to the one that it knew.
+    if (featureLevel <= known) return;
+    if (known > 0) log.info({ featureLevel }, 'feature level of the swarm raised');
+    known = featureLevel;
+    keep({ featureLevel, ...(featureVersion !== undefined && { featureVersion }) }).catch((error: unknown) =>
+      log.warn({ error: messageOf(error) }, 'feature level not written down'),
+    );
+  };
+  look();
+  // With any commit, for a snapshot that brings the level is none.
+  manager.watch(look);
+}
+
+/** Before a manager has the cluster's state. */
+const none: Pick<ClusterInternal, 'FeatureLevel' | 'FeatureVersion'> = { FeatureLevel: 0 };
+
+/** What a node may take to read that it was removed, or to come again with its new certificate, ms. */
+const LAST_WORDS_MS = 500;
+
+/**
+ * Closes the connections of nodes that a commit removed, or that are no managers any more, and those with a certificate that was replaced: what
+ * is open on them was allowed before.
+ */
+export function disconnectLost(
+  { changes }: Commit,
+  peers: Pick<Peers, 'disconnect' | 'disconnectRefused'>,
+  clock: Clock,
+): void {
+  for (const changed of changes) {
+    if (changed.table !== 'node' || changed.before === undefined) continue;
+    const nodeId = changed.id as NodeId; // of the table of nodes
+    const { before, after } = changed;
+    if (after === undefined)
+      clock.after(LAST_WORDS_MS, () => peers.disconnect(nodeId, 'the node was removed from the swarm'));
+    else if (before.Internal.Role === 'manager' && after.Internal.Role === 'worker')
+      peers.disconnect(nodeId, 'the node is no manager any more');
+    else if (isOneReplaced(before, after)) clock.after(LAST_WORDS_MS, () => peers.disconnectRefused(nodeId));
+  }
+}
+
+/** The same for what a snapshot changed. */
+function reconsiderSoon(peers: Pick<Peers, 'reconsider'>, clock: Clock): void {
+  clock.after(LAST_WORDS_MS, () => peers.reconsider());
+}
+
+function isOneReplaced({ Internal: { Certificates: before = [] } }: Node, { Internal: after }: Node): boolean {
+  if (before === after.Certificates) return false;
+  const listed = new Set(after.Certificates?.map(({ Fingerprint }) => Fingerprint));
+  return before.some(({ Fingerprint }) => !listed.has(Fingerprint));
+}
+
+/** A leader answers in milliseconds. While there is none nobody is kept waiting for one, ms. */
+const PATIENCE_MS = 2_000;
+
+/**
+ * What resolves when this manager shows all that the cluster knew at the call, or after a while when it can't be known. Never rejects. All who
+ * ask while a question is under way share the next one.
+ */
+export function newestState(readBarrier: () => Promise<void>, clock: Clock): () => Promise<void> {
+  let running: Promise<void> | undefined;
+  let next: Promise<void> | undefined;
+  const read = (): Promise<void> => {
+    const late = Promise.withResolvers<void>();
+    const cancel = clock.after(PATIENCE_MS, () => late.resolve());
+    running = Promise.race([Promise.allSettled([readBarrier()]), late.promise]).then(() => {
+      cancel();
+      running = undefined;
+    });
+    return running;
+  };
+  return () => {
+    if (running === undefined) return read();
+    next ??= running.then(() => {
+      next = undefined;
+      return read();
+    });
+    return next;
+  };
 }

@@ -1,9 +1,9 @@
 import { readFile } from 'node:fs/promises';
 import { messageOf, Refusal } from '../../base/index.ts';
-import type { Configuration } from '../../daemon/configuration.ts';
 import type { NodeId, NodeRole } from '../../model/index.ts';
 import { replaceFile } from '../../os/index.ts';
 import type { RemoteManager } from '../../rpc/index.ts';
+import type { NodeConfig } from '../context.ts';
 
 /** How this node is a member of its swarm. Written when it becomes one, by a manager last: without this file it is none. */
 export interface Member {
@@ -28,7 +28,7 @@ export interface Member {
   /** The interface whose only address is the advertised one: when it gets another, the node moves with it. */
   readonly advertiseInterface?: string | undefined;
   /** What its containers run on; absent where an earlier version made the member. */
-  readonly engine?: Configuration['engine'];
+  readonly engine?: NodeConfig['engine'];
   /** What its cluster used when this node heard of it last, so that a start with a version that can't go on with it touches nothing. */
   readonly featureLevel?: number;
   readonly featureVersion?: string;

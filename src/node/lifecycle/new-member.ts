@@ -12,7 +12,6 @@ import {
   ownRoot,
   trustInfo,
 } from '../../ca/index.ts';
-import { splitAddress } from '../../daemon/listen-address.ts';
 import { warnOfNarrowWay } from '../../diagnostics/index.ts';
 import { bootstrap } from '../../manager/index.ts';
 import {
@@ -27,17 +26,14 @@ import {
 import { joinTransport, tlsNetwork } from '../../rpc/index.ts';
 import type { Transaction } from '../../store/index.ts';
 import { DATA_KEY_BYTES } from '../../wal/index.ts';
-import { remoteAddress } from '../address.ts';
+import { listenProblem, machineInterfaces, remoteAddress, splitAddress, withPort } from '../address.ts';
 import type { MemberContext } from '../context.ts';
 import { judgeByRoot } from '../identity/peer-authorization.ts';
 import { meansOf, peerBasics } from '../identity/peers.ts';
 import { interfaceOf } from './address-change.ts';
-import { machineInterfaces } from './interfaces.ts';
 import { joinCluster } from './join.ts';
-import { listenProblem } from './listen-problem.ts';
 import type { Member } from './member-file.ts';
 import { asConfigured, withInternal } from './node-description.ts';
-import { withPort } from './with-port.ts';
 
 type Context = Pick<MemberContext, 'clock' | 'wall' | 'random' | 'log' | 'configuration'>;
 

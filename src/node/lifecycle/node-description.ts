@@ -1,5 +1,4 @@
 import type { AgentNetwork } from '../../agent/index.ts';
-import type { Configuration } from '../../daemon/configuration.ts';
 import {
   type DataPath,
   featureLevels,
@@ -8,6 +7,7 @@ import {
   type RucheVersion,
 } from '../../model/index.ts';
 import { machineRanges, mtuAt } from '../../network/index.ts';
+import type { NodeConfig } from '../context.ts';
 
 const NANO = 1_000_000_000;
 
@@ -53,7 +53,7 @@ export function dataPathOf(host: string, chosen?: string): DataPath {
   return { ...(chosen !== undefined && { Address: chosen }), ...(mtu !== undefined && { MTU: mtu }) };
 }
 
-type Settings = Pick<Configuration, 'hostname' | 'offerCpus' | 'offerMemoryBytes' | 'nodeGenericResources'>;
+type Settings = Pick<NodeConfig, 'hostname' | 'offerCpus' | 'offerMemoryBytes' | 'nodeGenericResources'>;
 
 /** What the configuration says of this node, in place of what its engine sees. It offers no more than there is. */
 export function asConfigured(

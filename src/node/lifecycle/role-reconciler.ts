@@ -5,8 +5,7 @@ import type { MemberContext } from '../context.ts';
 import type { KnownManagers } from './known-managers.ts';
 import { ManagerPart, type ManagerPartOptions } from './manager-component.ts';
 import type { Member } from './member-file.ts';
-import { confirmedRole } from './own-role.ts';
-import { resignElsewhere } from './resign.ts';
+import { confirmedRole, resignElsewhere } from './role-requests.ts';
 import { awaited } from './start-retry.ts';
 
 /** Until a manager part that did not start is tried again, ms. */

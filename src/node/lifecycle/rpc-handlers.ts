@@ -13,9 +13,8 @@ import {
   type Peers,
   serveAgentStreams,
 } from '../../rpc/index.ts';
-import { isManagerNow } from './own-role.ts';
-import { release } from './resign.ts';
-import { serveTaskOutput } from './task-output.ts';
+import { isManagerNow, release } from './role-requests.ts';
+import { serveTaskOutput } from './task-logs.ts';
 
 /** Answers other nodes, and machines that want to join, as long as `manager` gives this node's manager. */
 export function serveNodes(

@@ -1,9 +1,9 @@
 import { access, mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf, Refusal, Unavailable } from '../../base/index.ts';
-import type { Log } from '../../daemon/log.ts';
 import { replaceFile, syncDirectory } from '../../os/index.ts';
 import { holdsEntries } from '../../wal/index.ts';
+import type { Log } from '../context.ts';
 import { isDiskFull } from './start-retry.ts';
 
 const NAME = 'swarm';

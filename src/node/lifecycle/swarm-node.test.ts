@@ -10,7 +10,7 @@ import { type Clock, Refusal } from '../../base/index.ts';
 import { parseConfiguration } from '../../daemon/configuration.ts';
 import { createLog } from '../../daemon/log.ts';
 import { Measures } from '../../daemon/metrics/measures.ts';
-import { systemClock, systemRandom, wallClock } from '../../daemon/system.ts';
+import { systemClock, systemEnvironment } from '../../daemon/system.ts';
 import { SimulatedEngine } from '../../engine/simulated/index.ts';
 import type { TaskId } from '../../model/index.ts';
 import { put, serviceObject } from '../../store/testing.ts';
@@ -62,9 +62,8 @@ function open(clock: Clock = systemClock()): Promise<SwarmNode> {
   };
   return SwarmNode.open({
     configuration: { ...parseConfiguration('{}', 'test'), stateDirectory, runDirectory: stateDirectory },
+    ...systemEnvironment(),
     clock,
-    wall: wallClock,
-    random: systemRandom,
     log: createLog('silent'),
     version: '0.0.0',
     node,

@@ -5,20 +5,17 @@ import type { ContainerLogOptions, ContainerLogRecord } from '../../engine/index
 import { epochAfter, type Manager } from '../../manager/index.ts';
 import type { Cluster, NodeId, SwarmSpec, Task } from '../../model/index.ts';
 import type { Commit } from '../../store/index.ts';
+import { machineInterfaces, withPort } from '../address.ts';
 import type { MemberContext } from '../context.ts';
-import { LiveMember } from './active-member.ts';
+import { LiveMember, type LiveMemberOptions, type MemberReport } from './active-member.ts';
 import { asOfNow } from './address-change.ts';
-import { machineInterfaces } from './interfaces.ts';
-import type { LiveMemberOptions } from './live-member-options.ts';
 import { type Member, readMember, writeMember } from './member-file.ts';
-import type { MemberReport } from './member-report.ts';
 import { describeNew, joinedMember, type NewMember, newSwarm, placeOf, survivorOf } from './new-member.ts';
 import { awaited, StartRetry } from './start-retry.ts';
 import { SwarmDirectory } from './swarm-directory.ts';
 import { takeDown } from './teardown.ts';
 import { hasSay, isReadyAt, untilSeen } from './until-seen.ts';
 import { waitUntil } from './wait.ts';
-import { withPort } from './with-port.ts';
 
 /** `swarm init` answers when the node is ready to run tasks, or after this long without. */
 const READY_TIMEOUT_MS = 10_000;

@@ -6,14 +6,14 @@ import { certificateFacts, readKeyFile, type StoredIdentity } from '../../ca/ind
 import type { NodeId } from '../../model/index.ts';
 import { readBoot } from '../../os/index.ts';
 import { memoryTransport } from '../../rpc/index.ts';
-import type { MemberContext } from '../context.ts';
+import type { EngineContext, MemberContext } from '../context.ts';
 import { judgeByRoot } from '../identity/peer-authorization.ts';
 import { openPeers } from '../identity/peers.ts';
 import { ownerOf } from '../runtime/embedded/embedded.ts';
-import type { EngineContext, NodeEngine } from '../runtime/node-engine.ts';
+import type { NodeEngine } from '../runtime/node-engine.ts';
 import { TmpfsFiles } from '../runtime/tmpfs-files.ts';
 import { type Member, readMember } from './member-file.ts';
-import { resignElsewhere } from './resign.ts';
+import { resignElsewhere } from './role-requests.ts';
 import type { SwarmDirectory } from './swarm-directory.ts';
 
 /** What every agent of this daemon has, whoever tells it what to run. */

@@ -1,8 +1,5 @@
 import type { AgentNetwork } from '../../agent/index.ts';
 import type { EngineInfoPort, EnginePassage } from '../../api/index.ts';
-import type { Clock, Random } from '../../base/index.ts';
-import type { Configuration } from '../../daemon/configuration.ts';
-import type { Log } from '../../daemon/log.ts';
 import type { Engine, ImageArchives } from '../../engine/index.ts';
 import type { NetworkId, TaskId } from '../../model/index.ts';
 import type { AttachableNetwork, ContainerOfAttachment } from '../../rpc/index.ts';
@@ -36,12 +33,4 @@ export interface AttachmentPort {
   /** Tells which container it is, once there is one, and what others call it. */
   describe(container: ContainerOfAttachment): Promise<void>;
   detach(taskId: TaskId): Promise<void>;
-}
-
-export interface EngineContext {
-  readonly configuration: Configuration;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly log: Log;
-  readonly version: string;
 }

@@ -7,7 +7,7 @@ import type { NetworkFact } from '../../model/index.ts';
 import { NodeKeeper, RelayedPorts } from '../../network/index.ts';
 import type { DockerNetworks } from './docker/docker-networks.ts';
 import type { OpenNetworksOptions } from './node-networks.ts';
-import { requireNoOverlay } from './told-network.ts';
+import { requireNoOverlay } from './task-containers.ts';
 
 const INSPECT_TIMEOUT_MS = 10_000;
 

@@ -1,6 +1,15 @@
 import { portsMadeWith } from '../../agent/index.ts';
+import { Refusal, Unavailable } from '../../base/index.ts';
 import type { ContainerInspect, Engine } from '../../engine/index.ts';
-import { compareTimestamps, type PortConfig, TASK_ID_LABEL, type TaskId } from '../../model/index.ts';
+import {
+  compareTimestamps,
+  type NetworkFact,
+  type NetworkFacts,
+  type NetworkId,
+  type PortConfig,
+  TASK_ID_LABEL,
+  type TaskId,
+} from '../../model/index.ts';
 import type { LeftTasks } from '../../network/index.ts';
 
 /** An engine tells of its containers from memory. */
@@ -50,4 +59,16 @@ function byTask<Given>(
       return given === undefined ? [] : [[container.Config.Labels?.[TASK_ID_LABEL] as TaskId, given]];
     }),
   );
+}
+
+/** What a node is told of one of its networks. */
+export function toldNetwork(told: ReadonlyMap<string, NetworkFact>, id: NetworkId): NetworkFacts {
+  const fact = told.get(id);
+  if (fact?.Kind === 'network') return fact;
+  throw new Unavailable('network-not-told', { id });
+}
+
+/** For a node without networks of the swarm, which is given tasks in any but that of published ports only if it had them before. */
+export function requireNoOverlay(told: ReadonlyMap<string, NetworkFact>, ids: readonly NetworkId[], why: string): void {
+  if (ids.some((id) => !toldNetwork(told, id).Ingress)) throw new Refusal('overlay-missing', { why });
 }

@@ -5,12 +5,13 @@ import { noNetwork } from '../../agent/index.ts';
 import type { ResolvedInit, ResolvedJoin } from '../../api/index.ts';
 import { assert, Refusal, Unavailable } from '../../base/index.ts';
 import { parseConfiguration } from '../../daemon/configuration.ts';
-import { createLog, type Log } from '../../daemon/log.ts';
+import { createLog } from '../../daemon/log.ts';
 import { Measures } from '../../daemon/metrics/measures.ts';
-import { systemClock, systemRandom, wallClock } from '../../daemon/system.ts';
+import { systemClock, systemEnvironment, wallClock } from '../../daemon/system.ts';
 import { SimulatedEngine } from '../../engine/simulated/index.ts';
 import type { NodeRole } from '../../model/index.ts';
 import type { Change, Precondition, Transaction, View } from '../../store/index.ts';
+import type { Log } from '../context.ts';
 import { SwarmNode } from '../lifecycle/swarm-node.ts';
 import type { NodeEngine } from '../runtime/node-engine.ts';
 import { ownPlace } from './place.ts';
@@ -55,9 +56,8 @@ export class TestNodes {
     this.logs.set(hostname, log);
     const swarm = await SwarmNode.open({
       configuration: { ...parseConfiguration(JSON.stringify({ hostname }), 'test'), stateDirectory },
-      clock: systemClock(),
+      ...systemEnvironment(),
       wall,
-      random: systemRandom,
       log,
       version: '0.0.0',
       node,

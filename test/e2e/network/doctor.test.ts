@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { examineRuleKinds, type NetworkFinding } from '../../../src/diagnostics/index.ts';
+import { examineRuleKinds, type Finding } from '../../../src/diagnostics/index.ts';
 import type { NetworkId } from '../../../src/model/index.ts';
 import type { PublishedPort } from '../../../src/network/index.ts';
 import { LONG } from '../../support/long.ts';
@@ -44,7 +44,7 @@ afterAll(async () => {
 });
 
 /** What the doctor finds amiss on host 1, by name. */
-async function amiss(): Promise<Readonly<Record<string, NetworkFinding>>> {
+async function amiss(): Promise<Readonly<Record<string, Finding>>> {
   const { status, stdout, stderr } = await nodes.onMachine(
     1,
     process.execPath,
@@ -54,7 +54,7 @@ async function amiss(): Promise<Readonly<Record<string, NetworkFinding>>> {
     '--json',
   );
   expect(stderr).toBe('');
-  const found = JSON.parse(stdout) as readonly NetworkFinding[];
+  const found = JSON.parse(stdout) as readonly Finding[];
   const missing = found.filter(({ state }) => state === 'missing');
   expect(status).toBe(missing.length > 0 ? 1 : 0);
   return Object.fromEntries(missing.map((finding) => [finding.name, finding]));

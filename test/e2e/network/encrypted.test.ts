@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { NetworkFinding } from '../../../src/diagnostics/index.ts';
+import type { Finding } from '../../../src/diagnostics/index.ts';
 import type { NetworkId } from '../../../src/model/index.ts';
 import { type KnownNetworks, sandboxOf, tunnelAddress } from '../../../src/network/index.ts';
 import { succeed, until } from '../../support/command.ts';
@@ -101,7 +101,7 @@ test('what comes in the clear from a member gets into a plain network, and not i
 
 test('ruche network doctor tells nodes by their own addresses', async () => {
   const doctor = [process.execPath, 'dist/ruche.mjs', 'network', 'doctor', '--json'];
-  const found = JSON.parse((await nodes.onMachine(1, ...doctor)).stdout) as readonly NetworkFinding[];
+  const found = JSON.parse((await nodes.onMachine(1, ...doctor)).stdout) as readonly Finding[];
   const told = found.filter(({ name }) => name.startsWith('node ')).map(({ name, detail }) => `${name} ${detail}`);
   expect(told.sort()).toEqual([2, 3].map((host) => `node ${nodeAddress(host)} answers, also through a network`));
 });

@@ -1,10 +1,10 @@
 import { stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { type Clock, messageOf, Refusal } from '../../../base/index.ts';
-import type { Log } from '../../../daemon/log.ts';
 import type { EngineEndpoint, EngineLink, EngineSubnet, NetworkDriver } from '../../../engine/docker/index.ts';
 import { macOf, NO_SERVICE } from '../../../model/index.ts';
 import type { NodeNetworks, RunOnText } from '../../../network/index.ts';
+import type { Log } from '../../context.ts';
 import type { HandRunContainers } from './standalone-containers.ts';
 
 /** How often it is looked whether the engine has made a container's namespace, ms: from then on it has tens of them left to do. */

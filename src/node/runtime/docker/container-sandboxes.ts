@@ -1,11 +1,18 @@
 import { readlink, stat } from 'node:fs/promises';
+import { isIPv4 } from 'node:net';
 import { pause } from '../../../agent/index.ts';
 import { type Clock, messageOf, Refusal } from '../../../base/index.ts';
-import type { Log } from '../../../daemon/log.ts';
 import { type EngineConnection, jsonLines } from '../../../engine/docker/index.ts';
-import type { Engine } from '../../../engine/index.ts';
-import { type ContainerPlace, listed, type RunOnText } from '../../../network/index.ts';
-import { type ContainerNameServers, containerNameServers } from './container-name-servers.ts';
+import type { ContainerInspect, Engine } from '../../../engine/index.ts';
+import { askedByNode, hasOwnNameServer, isLoopbackAddress } from '../../../model/index.ts';
+import {
+  type ContainerPlace,
+  listed,
+  machineNameServers,
+  NAME_SERVER,
+  type RunOnText,
+} from '../../../network/index.ts';
+import type { Log } from '../../context.ts';
 import type { NamedContainer } from './standalone-containers.ts';
 
 const TIMEOUT_MS = 30_000;
@@ -276,4 +283,39 @@ function namesOf(
       return [IPAddress, GlobalIPv6Address].filter((address) => address !== '').map((address) => [address, names]);
     }),
   );
+}
+
+/** What a Docker Engine reads where the machine's own file names systemd-resolved alone. */
+const BEHIND_RESOLVED = '/run/systemd/resolve/resolv.conf';
+
+export interface ContainerNameServers {
+  /** Whom its node asks for other names, where not the machine's. */
+  readonly nameServers?: readonly string[] | undefined;
+  /** Whom it asks instead of its node, which answers in their place. */
+  readonly otherNameServers?: readonly string[];
+}
+
+/** Of a container of a Docker Engine that is in these subnets of the cluster now. */
+async function containerNameServers(
+  { HostConfig, Config }: Pick<ContainerInspect, 'HostConfig' | 'Config'>,
+  subnets: readonly string[],
+): Promise<ContainerNameServers> {
+  const given = HostConfig?.Dns ?? [];
+  if (given.includes(NAME_SERVER))
+    return { nameServers: askedByNode(given.filter((address) => address !== NAME_SERVER)) };
+  // One that serves names itself may be among those whom the node would ask for it.
+  if (hasOwnNameServer(given, subnets) || '53/udp' in (Config.ExposedPorts ?? {})) return {};
+  const servers = given.length > 0 ? given.filter(isOutside) : await ofMachine();
+  return servers.length === 0 ? {} : { nameServers: servers, otherNameServers: servers };
+}
+
+async function ofMachine(): Promise<readonly string[]> {
+  const inFile = async (file?: string) =>
+    (await machineNameServers(file)).map(({ address }) => address).filter(isOutside);
+  const named = await inFile();
+  return named.length > 0 ? named : await inFile(BEHIND_RESOLVED);
+}
+
+function isOutside(address: string): boolean {
+  return isIPv4(address) && !isLoopbackAddress(address);
 }

@@ -1,19 +1,17 @@
 import { type AgentNetwork, type DataPlane, portsBesideEngine, type TaskNetwork } from '../../../agent/index.ts';
 import type { NameServerFor } from '../../../api/proxy/index.ts';
-import { messageOf } from '../../../base/index.ts';
-import type { Log } from '../../../daemon/log.ts';
+import { type Cancel, type Clock, messageOf } from '../../../base/index.ts';
 import type { DriverPlugin, EngineConnection } from '../../../engine/docker/index.ts';
 import type { Engine } from '../../../engine/index.ts';
 import type { NetworkFact, NetworkId, NodeId, ServiceId } from '../../../model/index.ts';
+import type { Log } from '../../context.ts';
 import type { AttachmentPort, NodeEngine } from '../node-engine.ts';
 import { type OpenNetworksOptions, openNetworks, openTunnelKeys } from '../node-networks.ts';
-import { containersOfTasks, portsOfTasks } from '../task-containers.ts';
-import { toldNetwork } from '../told-network.ts';
+import { containersOfTasks, portsOfTasks, toldNetwork } from '../task-containers.ts';
 import { ContainerLinks } from './container-links.ts';
 import { ContainerPlaces } from './container-sandboxes.ts';
 import { EngineNetworks } from './engine-networks.ts';
 import { startMissed } from './missed-starts.ts';
-import { AskedNetworks } from './requested-networks.ts';
 import { HandRunContainers } from './standalone-containers.ts';
 
 export interface DockerNetworksOptions extends Omit<OpenNetworksOptions, 'left' | 'list'> {
@@ -162,4 +160,40 @@ export async function dockerNetworks(options: DockerNetworksOptions): Promise<Do
 
 function networksIn(facts: ReadonlyMap<string, NetworkFact>): readonly NetworkId[] {
   return [...facts.values()].flatMap((fact) => (fact.Kind === 'network' ? fact.Network : []));
+}
+
+/** Twice as long as an engine is waited for, ms: a container that is not made by then never will be. One that is keeps its networks itself. */
+const KEPT_MS = 60_000;
+
+/** The networks that somebody has lately asked for, for a container by hand that the engine may not have made yet. */
+export class AskedNetworks {
+  readonly #clock: Clock;
+  readonly #onOver: () => void;
+  readonly #cancels = new Map<NetworkId, Cancel>();
+
+  /** `onOver`: one of them is no longer. */
+  constructor(clock: Clock, onOver: () => void) {
+    this.#clock = clock;
+    this.#onOver = onOver;
+  }
+
+  /** Its time begins anew. */
+  add(id: NetworkId): void {
+    this.#cancels.get(id)?.();
+    const end = () => {
+      this.#cancels.delete(id);
+      this.#onOver();
+    };
+    this.#cancels.set(id, this.#clock.after(KEPT_MS, end));
+  }
+
+  has(id: NetworkId): boolean {
+    return this.#cancels.has(id);
+  }
+
+  /** Without a word. */
+  clear(): void {
+    for (const cancel of this.#cancels.values()) cancel();
+    this.#cancels.clear();
+  }
 }

@@ -12,8 +12,9 @@ import {
   parseEngineAddress,
 } from '../../../engine/docker/index.ts';
 import { Launcher } from '../../../engine/embedded/index.ts';
+import type { EngineContext } from '../../context.ts';
 import { ownerOf } from '../embedded/embedded.ts';
-import type { EngineContext, NodeEngine } from '../node-engine.ts';
+import type { NodeEngine } from '../node-engine.ts';
 import type { RunShort } from '../node-networks.ts';
 import { lackOfNetworks, relayedNetworks } from '../relayed-networks.ts';
 import { dockerNetworks } from './docker-networks.ts';

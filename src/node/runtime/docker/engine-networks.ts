@@ -1,5 +1,4 @@
 import { messageOf, Refusal } from '../../../base/index.ts';
-import type { Log } from '../../../daemon/log.ts';
 import { type EngineConnection, NETWORK_OPTION, pathPart } from '../../../engine/docker/index.ts';
 import {
   formatAddress,
@@ -10,6 +9,7 @@ import {
   parsePrefix,
   TASK_ID_LABEL,
 } from '../../../model/index.ts';
+import type { Log } from '../../context.ts';
 
 /** A driver of ours answers while the engine makes or removes a network. */
 const TIMEOUT_MS = 30_000;

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { ManualClock, Unavailable } from '../../../base/index.ts';
-import type { Log } from '../../../daemon/log.ts';
 import type { EngineConnection } from '../../../engine/docker/index.ts';
+import type { Log } from '../../context.ts';
 import { startMissed } from './missed-starts.ts';
 
 test('what an engine could not start with itself for want of its networks is started, as soon as they can be had', async () => {

@@ -1,7 +1,7 @@
 import { pause } from '../../../agent/index.ts';
 import { type Clock, messageOf, Unavailable } from '../../../base/index.ts';
-import type { Log } from '../../../daemon/log.ts';
 import { type EngineConnection, pathPart } from '../../../engine/docker/index.ts';
+import type { Log } from '../../context.ts';
 
 const TIMEOUT_MS = 30_000;
 /** Until then the node has found its managers, if there are any. */

@@ -1,8 +1,8 @@
 import { beforeEach, expect, test } from 'vitest';
 import { ManualClock } from '../../../base/index.ts';
-import type { Log } from '../../../daemon/log.ts';
 import type { NetworkId, NodeId, TaskId, TaskInNetwork } from '../../../model/index.ts';
 import type { ContainerOfAttachment } from '../../../rpc/index.ts';
+import type { Log } from '../../context.ts';
 import { HandRunContainers } from './standalone-containers.ts';
 
 const both = { network: 'open', subnet: '10.0.1.0/24' };

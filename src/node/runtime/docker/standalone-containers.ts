@@ -1,8 +1,8 @@
 import { type Cancel, type Clock, type Instant, messageOf, Refusal, Unavailable } from '../../../base/index.ts';
-import type { Log } from '../../../daemon/log.ts';
 import type { EngineSubnet } from '../../../engine/docker/index.ts';
 import { equalCanonical, type NetworkId, type TaskId, type TaskInNetwork } from '../../../model/index.ts';
 import type { NodeNetworks } from '../../../network/index.ts';
+import type { Log } from '../../context.ts';
 import type { AttachmentPort } from '../node-engine.ts';
 
 /** The managers tell of a new address within a second; the engine itself gives up after 30. */

@@ -2,7 +2,6 @@ import { createHash } from 'node:crypto';
 import { join, resolve as resolvePath } from 'node:path';
 import { createLocalPassage } from '../../../api/engine/index.ts';
 import type { ApiEvent } from '../../../api/index.ts';
-import type { Configuration } from '../../../daemon/configuration.ts';
 import {
   type ImageEvent,
   type Images,
@@ -12,7 +11,8 @@ import {
 import { createEmbeddedEngine, type EmbeddedEngine } from '../../../engine/embedded/index.ts';
 import type { ImageArchives } from '../../../engine/index.ts';
 import { NodeBridges } from '../../../network/index.ts';
-import type { EngineContext, NodeEngine } from '../node-engine.ts';
+import type { EngineContext, NodeConfig } from '../../context.ts';
+import type { NodeEngine } from '../node-engine.ts';
 import { openTunnelKeys, type RunShort, reached } from '../node-networks.ts';
 import { lackOfNetworks } from '../relayed-networks.ts';
 import { ConfigNetworks } from './config-networks.ts';
@@ -125,7 +125,7 @@ export function ownerOf(stateDirectory: string): string {
  * What of the run directory is the engine's own. An engine ends what runs below it that it does not know: one directory for all
  * would make the containers of another state directory strays.
  */
-export function engineRunDirectory(directories: Pick<Configuration, 'stateDirectory' | 'runDirectory'>): string {
+export function engineRunDirectory(directories: Pick<NodeConfig, 'stateDirectory' | 'runDirectory'>): string {
   const { stateDirectory, runDirectory } = directories;
   return join(runDirectory, ownerOf(stateDirectory).replace('ruche', 'engine'));
 }

@@ -2,9 +2,9 @@ import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { release } from 'node:os';
 import type { EngineInfo } from '../../../api/index.ts';
-import type { Configuration } from '../../../daemon/configuration.ts';
 import type { Images } from '../../../engine/embedded/images/index.ts';
 import type { EmbeddedEngine } from '../../../engine/embedded/index.ts';
+import type { NodeConfig } from '../../context.ts';
 
 /** An engine answers about itself from memory; longer means that it hangs. */
 const DESCRIBE_TIMEOUT_MS = 5_000;
@@ -12,7 +12,7 @@ const DESCRIBE_TIMEOUT_MS = 5_000;
 interface InfoSource {
   readonly engine: EmbeddedEngine;
   readonly images: Images;
-  readonly configuration: Configuration;
+  readonly configuration: NodeConfig;
   readonly version: string;
   readonly now: number;
 }

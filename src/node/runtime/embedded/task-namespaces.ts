@@ -3,8 +3,14 @@ import { messageOf } from '../../../base/index.ts';
 import { isId, type NetworkFact, type TaskId } from '../../../model/index.ts';
 import { aloneTasks, DeviceLinks, type NodeBridges } from '../../../network/index.ts';
 import { type OpenNetworksOptions, openNetworks } from '../node-networks.ts';
-import { addressesOfTasks, type Containers, containersOfTasks, portsOfTasks } from '../task-containers.ts';
-import { requireNoOverlay, toldNetwork } from '../told-network.ts';
+import {
+  addressesOfTasks,
+  type Containers,
+  containersOfTasks,
+  portsOfTasks,
+  requireNoOverlay,
+  toldNetwork,
+} from '../task-containers.ts';
 import type { ConfigNetworks } from './config-networks.ts';
 
 export interface TaskNamespacesOptions extends Omit<OpenNetworksOptions, 'left'> {

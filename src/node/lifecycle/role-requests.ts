@@ -1,7 +1,7 @@
 import { type Clock, messageOf, Unavailable } from '../../base/index.ts';
 import type { Manager } from '../../manager/index.ts';
-import type { NodeId } from '../../model/index.ts';
-import { managerResign, type Peers } from '../../rpc/index.ts';
+import type { NodeId, NodeRole } from '../../model/index.ts';
+import { managerResign, nodeRole, type Peers } from '../../rpc/index.ts';
 import type { MemberContext } from '../context.ts';
 import { waitUntil } from './wait.ts';
 
@@ -70,4 +70,36 @@ async function inTime(work: (signal: AbortSignal) => Promise<void>, { clock, log
 
 function tooLate(): Unavailable {
   return new Unavailable('deadline-passed', { what: 'leaving the managers', timeoutMs: RESIGN_TIMEOUT_MS });
+}
+
+/**
+ * This node's role as of now, by the word of a majority: asks the managers one after the other. Rejects with what the last one said when none
+ * can tell, which says nothing of the role.
+ */
+export async function confirmedRole(
+  peers: Pick<Peers, 'call'>,
+  managers: readonly NodeId[],
+  signal: AbortSignal,
+): Promise<NodeRole> {
+  let last: unknown = new Unavailable('peer-unreachable', { reason: 'this node knows of no other manager' });
+  for (const manager of managers) {
+    signal.throwIfAborted();
+    try {
+      const { isManager } = await peers.call(manager, nodeRole, undefined, { signal });
+      return isManager ? 'manager' : 'worker';
+    } catch (error) {
+      last = error;
+    }
+  }
+  throw last;
+}
+
+/** The answer of a manager to that: once its state is as new as the leader's. Rejects as a read does. */
+export async function isManagerNow(
+  manager: Pick<Manager, 'readBarrier' | 'view'>,
+  nodeId: NodeId,
+  signal: AbortSignal,
+): Promise<boolean> {
+  await manager.readBarrier(signal);
+  return manager.view().get('node', nodeId)?.Internal.Role === 'manager';
 }

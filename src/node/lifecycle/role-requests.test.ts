@@ -3,7 +3,7 @@ import { Unavailable } from '../../base/index.ts';
 import type { NodeId, NodeRole } from '../../model/index.ts';
 import type { Peers } from '../../rpc/index.ts';
 import { cluster, nodeObject, put, write } from '../../store/testing.ts';
-import { confirmedRole, isManagerNow } from './own-role.ts';
+import { confirmedRole, isManagerNow } from './role-requests.ts';
 
 /** A manager whose state says `before` of the node, and `after` once the leader has answered; without that it has no leader. */
 function manager(before: NodeRole, after?: NodeRole) {

@@ -1,17 +1,16 @@
-// Entry point of a manager's Raft thread. It connects the thread to the node's clock, metrics and peer authorization.
-
-import { SyncWatch } from '../../daemon/metrics/sync-watch.ts';
-import { systemClock, systemRandom, wallClock } from '../../daemon/system.ts';
 import type { NodeId } from '../../model/index.ts';
-import { type RaftPeersOptions, runLogThread } from '../../replication/index.ts';
+import type { RaftPeersOptions } from '../../replication/index.ts';
 import type { Peers } from '../../rpc/index.ts';
-import { judgeAsNode, type Knowledge, SETTLING_MS } from '../identity/peer-authorization.ts';
-import { openPeers } from '../identity/peers.ts';
-import { managerAddress } from './known-managers.ts';
+import type { NodeEnvironment } from '../context.ts';
+import { managerAddress } from '../lifecycle/known-managers.ts';
+import { judgeAsNode, type Knowledge, SETTLING_MS } from './peer-authorization.ts';
+import { openPeers } from './peers.ts';
 
-const clock = systemClock();
-
-function openRaftPeers(options: RaftPeersOptions): Peers {
+/** Opens the connections that the Raft thread uses to reach the other managers. */
+export function openRaftPeers(
+  { clock, wall, random }: Pick<NodeEnvironment, 'clock' | 'wall' | 'random'>,
+  options: RaftPeersOptions,
+): Peers {
   const { nodeId, clusterId, protocol, log, credentials, known, currentSince, isMember, learn } = options;
   const findNode = (id: string) => known().nodes.find(({ ID }) => ID === id);
   const knowledge = (): Knowledge => {
@@ -26,12 +25,12 @@ function openRaftPeers(options: RaftPeersOptions): Peers {
     return managerAddress(findNode(id), advertised, isCurrent);
   };
   return openPeers(
-    { clock, random: systemRandom, log },
+    { clock, random, log },
     {
       nodeId,
       identity: () => credentials().identity,
       roots: () => credentials().roots,
-      judge: judgeAsNode(knowledge, clusterId, wallClock),
+      judge: judgeAsNode(knowledge, clusterId, wall),
       addressOf,
       learn,
       protocol,
@@ -40,11 +39,3 @@ function openRaftPeers(options: RaftPeersOptions): Peers {
     },
   );
 }
-
-// A rejection is not handled on purpose: it ends the thread, and the daemon exits.
-void runLogThread({
-  clock,
-  random: systemRandom,
-  openPeers: openRaftPeers,
-  syncStopwatch: (memory) => new SyncWatch(memory).time,
-});

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { lines } from './progress-lines.ts';
+import { lines } from './local-images.ts';
 
 type Line = { readonly id: string; readonly progressDetail?: object };
 

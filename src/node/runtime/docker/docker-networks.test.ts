@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { ManualClock } from '../../../base/index.ts';
 import type { NetworkId } from '../../../model/index.ts';
-import { AskedNetworks } from './requested-networks.ts';
+import { AskedNetworks } from './docker-networks.ts';
 
 const id = 'open' as NetworkId;
 

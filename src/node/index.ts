@@ -1,0 +1,15 @@
+/**
+ * One node of a swarm: its membership (`lifecycle`), certificates and peer connections (`identity`), backups, image distribution, and the
+ * container runtime (`runtime`). The daemon passes in the configuration, logger, clocks and randomness; see `context.ts`.
+ */
+
+export { isAddress, isAddressOrPort, machineInterfaces, splitAddress, splitAddressOrPort } from './address.ts';
+export { type BackupContent, backupPort, readBackup, restoreBackup } from './backup/backup.ts';
+export type { EngineContext, NodeConfig, NodeEnvironment } from './context.ts';
+export type { MemberReport } from './lifecycle/active-member.ts';
+export { requireKnownLevel, requireSameEngine } from './lifecycle/preflight.ts';
+export { SwarmNode } from './lifecycle/swarm-node.ts';
+export { openDocker } from './runtime/docker/docker.ts';
+export { openEmbedded, ownerOf } from './runtime/embedded/embedded.ts';
+export type { NodeEngine } from './runtime/node-engine.ts';
+export { lockState, makeDirectory } from './state-lock.ts';
