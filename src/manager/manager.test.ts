@@ -117,8 +117,8 @@ test('a service becomes running tasks on the agent, through loops, dispatcher an
     'task,task',
     'task,task',
   ]);
-  const { tasks: totals, nodes, services, sessions } = manager.figures();
-  expect([totals.get('running'), nodes.get('ready'), services, sessions]).toEqual([2, 1, 1, 1]);
+  const { tasks: totals, nodes, objects, sessions } = manager.figures();
+  expect([totals.get('running'), nodes.get('ready'), objects.get('service'), sessions]).toEqual([2, 1, 1, 1]);
   expect(measured).toBe(manager.view().index - others);
   leave();
   await manager.stop();

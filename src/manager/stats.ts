@@ -1,4 +1,4 @@
-import type { NodeState, TaskState } from '../model/index.ts';
+import { type KindName, kindNames, kinds, type NodeState, type TaskState } from '../model/index.ts';
 import type { Status } from '../raft/index.ts';
 import type { Store } from '../store/index.ts';
 import type { Members } from './membership/raft-members.ts';
@@ -9,10 +9,8 @@ export interface ManagerFigures {
   /** By observed state; those that no object is in may be missing. */
   readonly tasks: ReadonlyMap<TaskState, number>;
   readonly nodes: ReadonlyMap<NodeState, number>;
-  readonly services: number;
-  readonly networks: number;
-  readonly secrets: number;
-  readonly configs: number;
+  /** The number of objects of each kind that sets `countInMetrics`. */
+  readonly objects: ReadonlyMap<KindName, number>;
   /** Agents whose session this manager holds. */
   readonly sessions: number;
 }
@@ -27,10 +25,7 @@ export function figuresOf(
     log: members.status(),
     tasks,
     nodes,
-    services: store.count('service'),
-    networks: store.count('network'),
-    secrets: store.count('secret'),
-    configs: store.count('config'),
+    objects: new Map(kindNames.filter((kind) => kinds[kind].countInMetrics).map((kind) => [kind, store.count(kind)])),
     sessions: dispatcher.sessionCount,
   };
 }

@@ -5,17 +5,49 @@
  * - A missing field and a zero differ; defaults are read through accessors only.
  * - Pure: no clock, no randomness, no I/O.
  */
+
 export {
+  backupRequestSchema,
+  type Cluster,
+  type ClusterInternal,
+  DEFAULT_DATA_PATH_PORT,
+  type FormerManager,
+  type FormerRoot,
+  type RestingVxlanIds,
+  type RootRotation,
+  type SwarmInitRequest,
+  type SwarmJoinRequest,
+  type SwarmSpec,
+  type SwarmUnlockRequest,
+  swarmInitRequestSchema,
+  swarmJoinRequestSchema,
+  swarmSpecSchema,
+  swarmUnlockRequestSchema,
+} from './cluster/cluster.ts';
+export { featureLevels, levelRefusal, rucheVersionOf } from './cluster/feature-level.ts';
+export { presentSwarm } from './cluster/kind.ts';
+export { brakeHoldMs, checkClusterLabels, clusterLabels } from './cluster/labels.ts';
+export {
+  certificateExpiryMs,
+  defaultSwarmSpec,
+  entriesForSlowFollowers,
+  heartbeatPeriodMs,
+  oldSnapshots,
+  snapshotInterval,
+  taskHistoryLimit,
+} from './cluster/settings.ts';
+export { acceptSwarmSpec, canonicalSwarmSpec, checkInitRequest, initialSwarmSpec } from './cluster/validate.ts';
+export {
+  acceptConfigSpec,
+  type Config,
+  type ConfigSpec,
   canonicalConfigSpec,
-  canonicalNetworkSpec,
-  canonicalNodeSpec,
-  canonicalSecretSpec,
-  canonicalSwarmSpec,
-  canonicalVolumeSpec,
-  initialSwarmSpec,
-} from './canonical.ts';
+  configSpecSchema,
+} from './config/config.ts';
 export { containerCreateSchema, execCreateSchema } from './container/create.ts';
 export { formatDuration, msOf, nanosecondsOf, parseDuration } from './duration.ts';
+export { TemplateBudget } from './go-template/budget.ts';
+export { type ExtraFunctions, expandTemplate, type TemplateContext } from './go-template/expand.ts';
 export {
   type ClusterId,
   type ConfigId,
@@ -29,13 +61,15 @@ export {
   type TaskId,
   type VolumeId,
 } from './ids.ts';
+export type { Shown } from './json/api-form.ts';
 export { equalCanonical } from './json/canonical.ts';
 export { type Nonconformity, nonconformity } from './json/conform.ts';
 export { decodeJson } from './json/decode.ts';
 export { encodeJson } from './json/encode.ts';
 export type { Integer } from './json/schema.ts';
-export type { Shown } from './json/api-form.ts';
 export { type Json, type JsonSource, parseJson } from './json/syntax.ts';
+export type { IndexKeys, Kind } from './kind.ts';
+export { type IndexName, type KindName, type KindObjects, kindNames, kinds, nameOf, present } from './kinds.ts';
 export type { InternalMeta, Meta, ObjectVersion, Timestamp } from './meta.ts';
 export { checkDnsName, checkSecretName, nameKey, randomName, taskDisplayName } from './names.ts';
 export { nearestName } from './nearest.ts';
@@ -100,7 +134,13 @@ export {
   VXLAN_OPTION,
 } from './network/rules.ts';
 export { isTunnelPublicKey, type TunnelKey } from './network/tunnel-key.ts';
-export { acceptNetworkSpec, checkPossible, chosenSubnets, segmentsOf } from './network/validate.ts';
+export {
+  acceptNetworkSpec,
+  canonicalNetworkSpec,
+  checkPossible,
+  chosenSubnets,
+  segmentsOf,
+} from './network/validate.ts';
 export { type Constraint, matchesConstraints, parseConstraints } from './node/constraint.ts';
 export { genericResourceEnv, parseGenericResources } from './node/generic-resources.ts';
 export {
@@ -119,12 +159,11 @@ export {
   nodeSpecSchema,
   type RucheVersion,
 } from './node/node.ts';
-export { type Presentable, present } from './present.ts';
-export { type Payload, type PayloadKind, payloadOf } from './secret/payload.ts';
+export { acceptNodeSpec, canonicalNodeSpec } from './node/validate.ts';
+export { checkOnlyLabels, type Payload, type PayloadKind, payloadOf } from './secret/payload.ts';
 export {
-  type Config,
-  type ConfigSpec,
-  configSpecSchema,
+  acceptSecretSpec,
+  canonicalSecretSpec,
   type Secret,
   type SecretSpec,
   secretSpecSchema,
@@ -170,7 +209,7 @@ export {
   updateDeadlineMs,
   updatePolicy,
 } from './service/policies.ts';
-export { checkPortConflicts, type PortHolder } from './service/ports.ts';
+export { checkPortConflicts, type PortHolder, portKey } from './service/ports.ts';
 export {
   checkReferencesExist,
   checkUnused,
@@ -184,7 +223,6 @@ export type {
   Rollout,
   Service,
   ServiceInternal,
-  TaskTemplate,
   UpdateState,
   UpdateStatus,
 } from './service/service.ts';
@@ -203,35 +241,6 @@ export {
 export { expandContainer } from './service/template-check.ts';
 export { unbuiltField } from './service/unsupported.ts';
 export { acceptServiceSpec, checkServiceSpec } from './service/validate.ts';
-export { featureLevels, levelRefusal, rucheVersionOf } from './cluster/feature-level.ts';
-export { brakeHoldMs, checkClusterLabels, clusterLabels } from './cluster/labels.ts';
-export {
-  certificateExpiryMs,
-  defaultSwarmSpec,
-  entriesForSlowFollowers,
-  heartbeatPeriodMs,
-  oldSnapshots,
-  snapshotInterval,
-  taskHistoryLimit,
-} from './cluster/settings.ts';
-export {
-  backupRequestSchema,
-  type Cluster,
-  type ClusterInternal,
-  DEFAULT_DATA_PATH_PORT,
-  type FormerManager,
-  type FormerRoot,
-  type RestingVxlanIds,
-  type RootRotation,
-  type SwarmInitRequest,
-  type SwarmJoinRequest,
-  type SwarmSpec,
-  type SwarmUnlockRequest,
-  swarmInitRequestSchema,
-  swarmJoinRequestSchema,
-  swarmSpecSchema,
-  swarmUnlockRequestSchema,
-} from './cluster/cluster.ts';
 export {
   NODE_ID_LABEL,
   SERVICE_ID_LABEL,
@@ -251,8 +260,8 @@ export {
   type TaskStatus,
 } from './task/task.ts';
 export { observedAt, runningSince } from './task/times.ts';
-export { TemplateBudget } from './go-template/budget.ts';
-export { type ExtraFunctions, expandTemplate, type TemplateContext } from './go-template/expand.ts';
+export type { TaskTemplate } from './task-template/task-template.ts';
+export { INGRESS } from './task-template/task-template.ts';
 export {
   compareTimestamps,
   instantOf,
@@ -262,15 +271,8 @@ export {
   zeroTimestamp,
 } from './timestamp.ts';
 export {
-  acceptConfigSpec,
-  acceptNodeSpec,
-  acceptSecretSpec,
-  acceptSwarmSpec,
-  checkInitRequest,
-  checkOnlyLabels,
-} from './validate.ts';
-export {
   type ClusterVolumeSpec,
+  canonicalVolumeSpec,
   clusterVolumeSpecSchema,
   type PublishState,
   type Volume,

@@ -1,4 +1,5 @@
 import type { Instant } from '../base/index.ts';
+import { always, string, struct, time, uint64 } from './json/schema.ts';
 
 /** RFC 3339 in UTC with nanosecond digits as Go prints it, e.g. `2026-01-02T03:04:05.678Z`. */
 export type Timestamp = string;
@@ -24,3 +25,13 @@ export interface InternalMeta {
 }
 
 export type { Instant };
+
+export const versionSchema = struct('Version', { Index: uint64() });
+
+/** The fields that start the API representation of an object. */
+export const metaFields = {
+  ID: string(),
+  Version: always(versionSchema),
+  CreatedAt: always(time()),
+  UpdatedAt: always(time()),
+};

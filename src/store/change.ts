@@ -1,6 +1,5 @@
 import type { Instant } from '../base/index.ts';
 import type { NodeId, Task, TaskId } from '../model/index.ts';
-import type { UsedTable } from './indexes/service-uses.ts';
 import type { TableName, Tables, WritableTable } from './tables.ts';
 
 /**
@@ -77,6 +76,10 @@ export function sizeOf({ changes }: Transaction): number {
   for (const change of changes) if (change.kind === 'assign') size += change.places.length - 1;
   return size;
 }
+
+/** The tables whose objects a service spec can reference. */
+export const usedTables = ['secret', 'config', 'network'] as const;
+export type UsedTable = (typeof usedTables)[number];
 
 /** What must hold, at the transaction's place in the log, for its changes to be applied. */
 export type Precondition =

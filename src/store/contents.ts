@@ -1,45 +1,38 @@
 import { IdMap } from '../base/index.ts';
-import type { Node, NodeState, Service, ServiceId, Task, TaskState, TaskTemplate } from '../model/index.ts';
-import { nameKey } from '../model/index.ts';
-import { DataPaths } from './indexes/data-paths.ts';
-import { IdGroups } from './indexes/id-groups.ts';
-import { PublishedPorts } from './indexes/published-ports.ts';
-import { ServiceUses } from './indexes/service-uses.ts';
-import { SharedTexts } from './string-pool.ts';
+import {
+  type Node,
+  type NodeState,
+  type Service,
+  type ServiceId,
+  type Task,
+  type TaskState,
+  type TaskTemplate,
+  USUAL_DATA_PATH_MTU,
+} from '../model/index.ts';
+import { SecondaryIndexes } from './indexes/secondary-indexes.ts';
 import { SortedIds } from './indexes/sorted-ids.ts';
-import { StateCounts } from './indexes/state-counts.ts';
-import { type TableName, type Tables, tableNames } from './tables.ts';
 import { TaskIndex } from './indexes/task-index.ts';
 import { TemplateReferences } from './indexes/template-references.ts';
-import { TemplateUses } from './indexes/template-uses.ts';
+import { SharedTexts } from './string-pool.ts';
+import { perTable, type TableName, type Tables } from './tables.ts';
 
 export type Rows = { readonly [T in TableName]: IdMap<string, Tables[T]> };
 
-/** The tables with all their indexes; `replace` is the one way to write, and keeps them equal. Knows no rules. */
+/** The tables and their indexes. All writes go through `replace`, which keeps the two consistent. */
 export class Contents {
-  readonly rows: Rows = {
-    cluster: new IdMap(),
-    node: new IdMap(),
-    service: new IdMap(),
-    task: new IdMap(),
-    template: new IdMap(),
-    network: new IdMap(),
-    secret: new IdMap(),
-    config: new IdMap(),
-    volume: new IdMap(),
-  };
+  readonly rows: Rows = perTable(() => new IdMap());
+  readonly indexes: { readonly [T in TableName]: SecondaryIndexes<T> } = perTable(
+    (table) => new SecondaryIndexes(table),
+  );
   readonly tasks = new TaskIndex(this.rows.task);
-  readonly uses = new ServiceUses();
   readonly texts = new SharedTexts();
-  readonly ports = new PublishedPorts();
-  readonly templateUses = new TemplateUses();
-  readonly dataPaths = new DataPaths();
-  readonly states = { task: new StateCounts<TaskState>(), node: new StateCounts<NodeState>() };
-  readonly #ids = forEachTable(() => new SortedIds());
-  readonly #names = forEachTable(() => new IdGroups<string>());
+  readonly states = { task: new Counts<TaskState>(), node: new Counts<NodeState>() };
+  /** The number of nodes for each data path MTU. */
+  readonly mtus = new Counts<number>();
+  readonly #ids: Readonly<Record<TableName, SortedIds>> = perTable(() => new SortedIds());
   readonly #templates = new TemplateReferences();
 
-  /** Writes an object, or removes it; `before` is what the table holds now. */
+  /** Writes or removes an object. `before` is the object that the table holds now. */
   replace<T extends TableName>(
     table: T,
     id: string,
@@ -48,30 +41,17 @@ export class Contents {
   ): void {
     if (after === undefined) this.rows[table].delete(id);
     else this.rows[table].set(id, after);
+    this.indexes[table].replace(id, before, after);
+    // The casts are needed because TypeScript does not narrow `Tables[T]` when `table` is compared.
     if (table === 'template') {
-      this.templateUses.replace(id, before as TaskTemplate | undefined, after as TaskTemplate | undefined);
       this.#templates.replace(before as TaskTemplate | undefined, after as TaskTemplate | undefined);
       return;
     }
     if (before === undefined) this.#ids[table].add(id);
     else if (after === undefined) this.#ids[table].remove(id);
-    if (table === 'task') {
-      // The table says what its objects are; TypeScript does not follow that through a type parameter.
-      this.#replaceTask(before as Task | undefined, after as Task | undefined);
-      return;
-    }
-    const oldName = before && nameOf(table, before);
-    const name = after && nameOf(table, after);
-    if (oldName !== name) {
-      if (oldName) this.#names[table].remove(nameKey(oldName), id);
-      if (name) this.#names[table].add(nameKey(name), id);
-    }
-    if (table === 'service') this.#replaceService(before as Service | undefined, after as Service | undefined);
-    if (table === 'node') this.#replaceNode(before as Node | undefined, after as Node | undefined);
-  }
-
-  byName(table: TableName, name: string): Iterable<string> {
-    return this.#names[table].of(nameKey(name));
+    if (table === 'task') this.#replaceTask(before as Task | undefined, after as Task | undefined);
+    else if (table === 'service') this.#replaceService(before as Service | undefined, after as Service | undefined);
+    else if (table === 'node') this.#replaceNode(before as Node | undefined, after as Node | undefined);
   }
 
   byIdPrefix(table: TableName, prefix: string): readonly string[] {
@@ -97,12 +77,10 @@ export class Contents {
 
   #replaceNode(before: Node | undefined, after: Node | undefined): void {
     this.states.node.replace(before?.Status.State, after?.Status.State);
-    this.dataPaths.replace(before, after);
+    this.mtus.replace(before && mtuOf(before), after && mtuOf(after));
   }
 
   #replaceService(before: Service | undefined, after: Service | undefined): void {
-    this.uses.replace(before, after);
-    this.ports.replace(before, after);
     if (after !== undefined) {
       this.#name(after.ID, after.Internal.SpecVersion);
       this.#name(after.ID, after.Internal.PreviousSpecVersion);
@@ -122,14 +100,18 @@ export class Contents {
   }
 }
 
-function forEachTable<V>(make: () => V): Readonly<Record<TableName, V>> {
-  // Every table has its entry, since all names are listed.
-  return Object.fromEntries(tableNames.map((table) => [table, make()])) as Record<TableName, V>;
+function mtuOf({ Description }: Node): number {
+  return Description?.Internal?.DataPath?.MTU ?? USUAL_DATA_PATH_MTU;
 }
 
-/** By what an object is found besides its id. */
-export function nameOf(table: TableName, object: Tables[TableName]): string | undefined {
-  if (table === 'node') return 'Description' in object ? object.Description?.Hostname : undefined;
-  if (table === 'volume') return 'Name' in object ? object.Name : undefined;
-  return 'Spec' in object && 'Name' in object.Spec ? object.Spec.Name : undefined;
+/** Counts the objects of a table by the value of one field. */
+class Counts<K> {
+  /** A value that no object has is either missing or has the count 0. */
+  readonly all = new Map<K, number>();
+
+  replace(before: K | undefined, after: K | undefined): void {
+    if (before === after) return;
+    if (before !== undefined) this.all.set(before, (this.all.get(before) ?? 0) - 1);
+    if (after !== undefined) this.all.set(after, (this.all.get(after) ?? 0) + 1);
+  }
 }

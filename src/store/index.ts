@@ -24,7 +24,6 @@ export {
   sizeOf,
   type Transaction,
 } from './change.ts';
-export { checkEntry } from './codec/entry-check.ts';
 export {
   decodeEntry,
   type EntryHeader,
@@ -37,18 +36,18 @@ export {
   sizeInEntry,
   splitTransaction,
 } from './codec/entry.ts';
-export { type PublishMode, portKey } from './indexes/published-ports.ts';
+export { checkEntry } from './codec/entry-check.ts';
 export { type HeldState, snapshotSlices } from './codec/snapshot.ts';
+export { SecondaryIndexes } from './indexes/secondary-indexes.ts';
+export { TaskIndex } from './indexes/task-index.ts';
 export { type Applied, Store } from './store.ts';
 export {
   idOf,
   isTableName,
   type TableName,
   type Tables,
-  tableNames,
   templateKey,
   type WritableTable,
 } from './tables.ts';
-export { INGRESS } from './indexes/template-uses.ts';
 export type { View } from './view.ts';
 export { MAX_WATCH_BACKLOG, Watch, type WatchBatch, type WatchOptions } from './watch.ts';

@@ -52,16 +52,19 @@ function holds(contents: Contents, precondition: Precondition): boolean {
     case 'absent':
       return !contents.rows[table].has(precondition.id);
     case 'nameFree': {
-      for (const id of contents.byName(table, precondition.name)) if (id !== precondition.exceptId) return false;
+      for (const id of contents.indexes[table].byName(precondition.name))
+        if (id !== precondition.exceptId) return false;
       return true;
     }
     case 'unused': {
-      for (const _user of contents.uses.of(precondition.table, precondition.id)) return false;
+      for (const _user of contents.indexes.service.find(precondition.table, precondition.id)) return false;
       return true;
     }
     case 'portFree': {
-      for (const [id, mode] of contents.ports.of(precondition.port))
-        if (id !== precondition.exceptId && (mode === 'ingress' || precondition.mode === 'ingress')) return false;
+      // Host-mode ports do not conflict with each other, because the scheduler places their tasks on different nodes.
+      const index = precondition.mode === 'ingress' ? 'port' : 'ingressPort';
+      for (const id of contents.indexes.service.find(index, precondition.port))
+        if (id !== precondition.exceptId) return false;
       return true;
     }
     default:

@@ -1,11 +1,12 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { NodeId, Service, ServiceId, ServiceSpec, TaskId } from '../model/index.ts';
+import { kindNames } from '../model/index.ts';
 import type { Change, Entry, Precondition, Transaction } from './change.ts';
 import { decodeEntry, encodeEntry } from './codec/entry.ts';
 import { snapshotSlices } from './codec/snapshot.ts';
 import { Store } from './store.ts';
-import { idOf, tableNames, templateKey } from './tables.ts';
+import { idOf, templateKey } from './tables.ts';
 import { clusterObject, nodeObject, put, serviceObject, taskObject } from './testing.ts';
 
 const nodeIds = ['n1', 'n2', 'n3'];
@@ -135,7 +136,7 @@ function run(
 
 function rowsOf(store: Store) {
   return Object.fromEntries(
-    tableNames.map((table) => [table, [...store.list(table)].sort((a, b) => (idOf(a) < idOf(b) ? -1 : 1))]),
+    kindNames.map((table) => [table, [...store.list(table)].sort((a, b) => (idOf(a) < idOf(b) ? -1 : 1))]),
   );
 }
 
@@ -164,15 +165,15 @@ function expectIndexesEqualScan(store: Store): void {
   for (const node of nodeIds)
     expect(sorted(store.tasksOfNode(node as NodeId))).toEqual(sorted(tasks.filter((t) => t.NodeID === node)));
   for (const task of taskIds)
-    expect(sorted(store.tasksWaitingFor(task as TaskId))).toEqual(
+    expect(sorted(store.find('task', 'startAfter', task as TaskId))).toEqual(
       sorted(tasks.filter((t) => t.Internal.StartAfter === task)),
     );
   for (const secret of ['x', 'y']) {
     const scanned = services.filter((s) =>
       s.Spec.TaskTemplate?.ContainerSpec?.Secrets?.some((one) => one.SecretID === secret),
     );
-    expect(sorted(store.servicesUsing('secret', secret))).toEqual(sorted(scanned));
-    expect(sorted(store.servicesUsing('network', `net-${secret}`))).toEqual(sorted(scanned));
+    expect(sorted(store.find('service', 'secret', secret))).toEqual(sorted(scanned));
+    expect(sorted(store.find('service', 'network', `net-${secret}`))).toEqual(sorted(scanned));
   }
   for (const name of ['a', 'b']) {
     const scanned = [...store.list('node')].filter((n) => n.Description?.Hostname?.toLowerCase() === name);

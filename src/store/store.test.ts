@@ -240,14 +240,14 @@ test('lookups: tasks by service, slot, node and waiting-for; objects by name and
   expect(ids(store.tasksOfService('s1' as ServiceId))).toEqual(['ta1', 'ta2', 'tb1']);
   expect(ids(store.tasksOfSlot('s1' as ServiceId, 1))).toEqual(['ta1', 'ta2']);
   expect(ids(store.tasksOfNode('n1' as NodeId))).toEqual(['ta1', 'tb1']);
-  expect(ids(store.tasksWaitingFor('ta1' as TaskId))).toEqual(['ta2']);
+  expect(ids(store.find('task', 'startAfter', 'ta1' as TaskId))).toEqual(['ta2']);
   expect(ids(store.byName('node', 'ALPHA'))).toEqual(['n1', 'n2']);
   expect(ids(store.byName('service', 'web'))).toEqual(['s1']);
   expect(ids(store.byIdPrefix('task', 'ta'))).toEqual(['ta1', 'ta2']);
   expect(store.byIdPrefix('task', 'x')).toEqual([]);
-  expect(ids(store.servicesUsing('secret', 'sec1'))).toEqual(['s1']);
-  expect(ids(store.servicesUsing('config', 'con1'))).toEqual(['s1']);
-  expect(ids(store.servicesUsing('network', 'net1'))).toEqual(['s1']);
+  expect(ids(store.find('service', 'secret', 'sec1'))).toEqual(['s1']);
+  expect(ids(store.find('service', 'config', 'con1'))).toEqual(['s1']);
+  expect(ids(store.find('service', 'network', 'net1'))).toEqual(['s1']);
   expect(store.cluster()?.Spec.Name).toBe('default');
 });
 

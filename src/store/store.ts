@@ -1,22 +1,23 @@
 import { assert, type Cancel, type Instant } from '../base/index.ts';
-import type {
-  Cluster,
-  NodeId,
-  NodeState,
-  Service,
-  ServiceId,
-  Task,
-  TaskId,
-  TaskState,
-  TaskTemplate,
+import {
+  type Cluster,
+  type IndexName,
+  type NodeId,
+  type NodeState,
+  type Service,
+  type ServiceId,
+  type Task,
+  type TaskState,
+  type TaskTemplate,
+  USUAL_DATA_PATH_MTU,
 } from '../model/index.ts';
 import { assignedBy } from './assign.ts';
 import type { Assign, Changed, Commit, Entry, ObjectChange, Outcome, Put, Transaction } from './change.ts';
+import { type HeldState, holdState, readSnapshot } from './codec/snapshot.ts';
 import { Contents } from './contents.ts';
 import { type Found, firstBroken } from './preconditions.ts';
-import { type HeldState, holdState, readSnapshot } from './codec/snapshot.ts';
 import { heldTask, type Stamp, stamped, stampOf, withChosenTemplate, withKeptVersions } from './stamp.ts';
-import { idOf, type TableName, type Tables, templateKey, type WritableTable } from './tables.ts';
+import { idOf, type TableName, type Tables, templateKey } from './tables.ts';
 import type { View } from './view.ts';
 import { Watch, type WatchOptions } from './watch.ts';
 
@@ -125,7 +126,8 @@ export class Store implements View {
   }
 
   smallestDataPathMtu(): number {
-    return this.#contents.dataPaths.smallestMtu;
+    const mtus = [...this.#contents.mtus.all].filter(([, nodes]) => nodes > 0).map(([mtu]) => mtu);
+    return mtus.length === 0 ? USUAL_DATA_PATH_MTU : Math.min(...mtus);
   }
 
   /** How many objects are in each state, counted as they are written; states that none is in may be missing. */
@@ -135,7 +137,11 @@ export class Store implements View {
   }
 
   byName<T extends TableName>(table: T, name: string): ReadonlyArray<Tables[T]> {
-    return this.#found(table, this.#contents.byName(table, name));
+    return this.#found(table, this.#contents.indexes[table].byName(name));
+  }
+
+  find<T extends TableName>(table: T, index: IndexName<T>, key: string): Iterable<Tables[T]> {
+    return this.#each(table, this.#contents.indexes[table].find(index, key));
   }
 
   byIdPrefix<T extends TableName>(table: T, prefix: string): ReadonlyArray<Tables[T]> {
@@ -162,22 +168,6 @@ export class Store implements View {
     return this.#each('task', this.#contents.tasks.ofNode(nodeId));
   }
 
-  tasksWaitingFor(taskId: TaskId): Iterable<Task> {
-    return this.#each('task', this.#contents.tasks.waitingFor(taskId));
-  }
-
-  servicesPublishing(port: string): Iterable<Service> {
-    return this.#each('service', this.#contents.ports.of(port).keys());
-  }
-
-  templatesUsing(network: string): Iterable<TaskTemplate> {
-    return this.#each('template', this.#contents.templateUses.of(network));
-  }
-
-  servicesUsing(table: 'secret' | 'config' | 'network', id: string): Iterable<Service> {
-    return this.#each('service', this.#contents.uses.of(table, id));
-  }
-
   #applyTransaction(transaction: Transaction, stamp: Stamp, changes: Changed[]): Outcome {
     const found: Found = { tasks: [], nodes: [] };
     const failed = firstBroken(this.#contents, transaction, found);
@@ -201,7 +191,7 @@ export class Store implements View {
     if (table === 'service')
       this.#applyService(change, after as Service, before as Service | undefined, stamp, changes);
     else if (table === 'task') this.#writeTask(after as Task, before as Task | undefined, stamp, changes);
-    else this.#write<WritableTable>(table, after.ID, after, changes);
+    else this.#write(table, after.ID, after, changes);
   }
 
   /** Takes its tasks and nodes out of `found`. Of one transaction, no other change writes a task that it assigns. */
@@ -238,7 +228,7 @@ export class Store implements View {
     this.#write('service', service.ID, service, changes);
   }
 
-  #write<T extends TableName>(table: T, id: string, after: Tables[T] | undefined, changes: Changed[]): void {
+  #write(table: TableName, id: string, after: Tables[TableName] | undefined, changes: Changed[]): void {
     const before = this.#contents.rows[table].get(id);
     if (before === undefined && after === undefined) return;
     this.#contents.replace(table, id, before, after);

@@ -1,34 +1,18 @@
-import type { Cluster, Config, Network, Node, Secret, Service, Task, TaskTemplate, Volume } from '../model/index.ts';
+import { type KindName, type KindObjects, kindNames } from '../model/index.ts';
 
-/** The tables of the store and what each holds. Adding one: see docs/checklists/new-table.md. */
-export interface Tables {
-  readonly cluster: Cluster;
-  readonly node: Node;
-  readonly service: Service;
-  readonly task: Task;
-  readonly template: TaskTemplate;
-  readonly network: Network;
-  readonly secret: Secret;
-  readonly config: Config;
-  readonly volume: Volume;
-}
+/** The store has one table for each kind in model/kinds.ts. */
+export type TableName = KindName;
 
-export type TableName = keyof Tables;
+/** The type of the objects in each table. */
+export type Tables = KindObjects;
 
 /** The tables that transactions write; templates are written by apply alone. */
 export type WritableTable = Exclude<TableName, 'template'>;
 
-export const tableNames = [
-  'cluster',
-  'node',
-  'service',
-  'task',
-  'template',
-  'network',
-  'secret',
-  'config',
-  'volume',
-] as const satisfies readonly TableName[];
+/** Creates a record with one value for each table. */
+export function perTable<R extends Record<TableName, unknown>>(create: (table: TableName) => unknown): R {
+  return Object.fromEntries(kindNames.map((table) => [table, create(table)])) as R;
+}
 
 /** The key of a template: one per accepted spec of a service. */
 export function templateKey(serviceId: string, specVersion: number): string {
@@ -41,5 +25,5 @@ export function idOf(object: Tables[TableName]): string {
 }
 
 export function isTableName(name: unknown): name is TableName {
-  return tableNames.some((table) => table === name);
+  return kindNames.some((table) => table === name);
 }

@@ -1,5 +1,5 @@
 import type { Instant } from '../base/index.ts';
-import type { Cluster, NodeId, Service, ServiceId, Task, TaskId, TaskTemplate } from '../model/index.ts';
+import type { Cluster, IndexName, NodeId, ServiceId, Task, TaskTemplate } from '../model/index.ts';
 import type { TableName, Tables } from './tables.ts';
 
 /**
@@ -19,6 +19,8 @@ export interface View {
   smallestDataPathMtu(): number;
   /** Objects whose name equals `name` without regard to case; of nodes, the hostname. Tasks and templates have none. */
   byName<T extends TableName>(table: T, name: string): ReadonlyArray<Tables[T]>;
+  /** Returns the objects that have `key` in one of the indexes that their kind declares. */
+  find<T extends TableName>(table: T, index: IndexName<T>, key: string): Iterable<Tables[T]>;
   /** Objects whose id begins with `prefix`; logarithmic in the table's size plus the result. */
   byIdPrefix<T extends TableName>(table: T, prefix: string): ReadonlyArray<Tables[T]>;
   template(serviceId: ServiceId, specVersion: number): TaskTemplate | undefined;
@@ -29,12 +31,4 @@ export interface View {
   /** The tasks of one slot (replicated). */
   tasksOfSlot(serviceId: ServiceId, slot: number): Iterable<Task>;
   tasksOfNode(nodeId: NodeId): Iterable<Task>;
-  /** Tasks that name this one in `Internal.StartAfter`. */
-  tasksWaitingFor(taskId: TaskId): Iterable<Task>;
-  /** Services that publish this port (`portKey`), on every node or on the nodes of their tasks. */
-  servicesPublishing(port: string): Iterable<Service>;
-  /** Templates whose tasks join this network; `INGRESS` for that of published ports. */
-  templatesUsing(network: string): Iterable<TaskTemplate>;
-  /** Services whose current spec names this secret, config or network. */
-  servicesUsing(table: 'secret' | 'config' | 'network', id: string): Iterable<Service>;
 }

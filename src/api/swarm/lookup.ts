@@ -1,15 +1,12 @@
 import { Refusal } from '../../base/index.ts';
-import { taskDisplayName } from '../../model/index.ts';
-import type { Tables, View } from '../../store/index.ts';
-
-/** Tables whose objects clients name by id, name or a prefix of the id. */
-export type NamedTable = 'node' | 'service' | 'task' | 'secret' | 'config' | 'volume';
+import { kinds, nameOf, taskDisplayName } from '../../model/index.ts';
+import type { TableName, Tables, View } from '../../store/index.ts';
 
 /**
  * The object that a client means by `id` (behaviour reference 1.3): exact id, then exact name, then id prefix. Names compare with
  * case, but those of secrets and configs. Refuses none as 404 and several as 400.
  */
-export function findObject<T extends NamedTable>(view: View, table: T, id: string): Tables[T] {
+export function findObject<T extends TableName>(view: View, table: T, id: string): Tables[T] {
   const exact = view.get(table, id);
   if (exact !== undefined) return exact;
   const named = objectsNamed(view, table, id);
@@ -17,18 +14,11 @@ export function findObject<T extends NamedTable>(view: View, table: T, id: strin
   return only(table, id, id === '' ? [] : view.byIdPrefix(table, id));
 }
 
-function objectsNamed<T extends NamedTable>(view: View, table: T, name: string): ReadonlyArray<Tables[T]> {
+function objectsNamed<T extends TableName>(view: View, table: T, name: string): ReadonlyArray<Tables[T]> {
   if (table === 'task') return tasksNamed(view, name) as ReadonlyArray<Tables[T]>; // T is 'task' here
   const found = view.byName(table, name);
-  if (table === 'secret' || table === 'config') return found;
+  if (kinds[table].lookupIgnoresCase) return found;
   return found.filter((object) => nameOf(table, object) === name);
-}
-
-/** Name as look-ups and filters see it: a node's is its hostname. */
-export function nameOf<T extends NamedTable>(table: T, object: Tables[T]): string {
-  if (table === 'node') return (object as Tables['node']).Description?.Hostname ?? ''; // T is 'node' here
-  if (table === 'volume') return (object as Tables['volume']).Name; // T is 'volume' here
-  return (object as Tables['service' | 'secret' | 'config']).Spec.Name ?? ''; // T is one of these here
 }
 
 /** A task's display name: `<service>.<slot>.<id>` (behaviour reference 1.2). */

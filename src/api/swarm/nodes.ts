@@ -1,17 +1,17 @@
 import { Refusal } from '../../base/index.ts';
 import { nodeRemoval } from '../../control/index.ts';
-import { type Node, type NodeSpec, nodeSpecSchema } from '../../model/index.ts';
+import { type Node, type NodeSpec, nameOf, nodeSpecSchema } from '../../model/index.ts';
 import { readDocument } from '../http/body.ts';
-import { allowKeys, anyValue, type Filters, labelsMatch, parseFilters } from '../http/filters.ts';
-import { type Answer, empty, json, list } from '../http/response.ts';
 import { type Exchange, MAX_SPEC_BYTES } from '../http/exchange.ts';
+import { allowKeys, anyValue, type Filters, labelsMatch, parseFilters } from '../http/filters.ts';
 import { flag, versionOf } from '../http/query.ts';
+import { type Answer, empty, json, list } from '../http/response.ts';
 import type { Route } from '../http/router.ts';
-import { findObject, nameOf } from './lookup.ts';
-import { commit, freshView, managerOf } from './manager-access.ts';
 import type { ApiPorts } from '../ports.ts';
-import { showNode } from './representation.ts';
+import { findObject } from './lookup.ts';
+import { commit, freshView, managerOf } from './manager-access.ts';
 import { nodeUpdate } from './node-spec.ts';
+import { showNode } from './representation.ts';
 
 export function nodeRoutes(ports: ApiPorts): readonly Route[] {
   return [

@@ -1,5 +1,6 @@
 import type { Node, Service, Task } from '../../model/index.ts';
-import { portKey, type View } from '../../store/index.ts';
+import { portKey } from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
 
 /** What a service's ports lack, for people: empty where all nodes publish them. */
 export type KeptPortsOf = (service: Service) => readonly string[];

@@ -4,13 +4,14 @@ import {
   type Network,
   type Node,
   present,
+  presentSwarm,
   type Secret,
   type Service,
   type Task,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { withOwnPorts } from './port-conflicts.ts';
 import type { ManagerPort } from '../ports.ts';
+import { withOwnPorts } from './port-conflicts.ts';
 
 /** Objects as a client of some API version sees them: `present` of the model is the only way out; this joins what it needs. */
 export type Shown = Readonly<Record<string, unknown>>;
@@ -22,7 +23,7 @@ export function showService(service: Service, apiMinor: number): Shown {
 /** A task with the spec of its template, which lives as long as the task. */
 export function showTask(view: View, task: Task, apiMinor: number): Shown {
   const template = view.template(task.ServiceID, task.Internal.SpecVersion);
-  return present('task', task, apiMinor, template, (id) => view.get('network', id));
+  return present('task', task, apiMinor, { template, networkOf: (id) => view.get('network', id) });
 }
 
 /** A node with its place among the managers, and the published ports that it keeps to itself. */
@@ -41,7 +42,7 @@ export function showCluster(cluster: Cluster, apiMinor: number): Shown {
 
 /** With join tokens. */
 export function showSwarm(cluster: Cluster, apiMinor: number): Shown {
-  return present('swarm', cluster, apiMinor);
+  return presentSwarm(cluster, apiMinor);
 }
 
 export function showNetwork(network: Network, apiMinor: number): Shown {

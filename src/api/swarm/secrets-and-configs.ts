@@ -19,14 +19,14 @@ import {
 } from '../../model/index.ts';
 import type { Change } from '../../store/index.ts';
 import { readDocument } from '../http/body.ts';
-import { allowKeys, anyValue, labelsMatch, parseFilters } from '../http/filters.ts';
-import { type Answer, empty, json, list } from '../http/response.ts';
 import { type Exchange, MAX_DATA_BODY_BYTES } from '../http/exchange.ts';
+import { allowKeys, anyValue, labelsMatch, parseFilters } from '../http/filters.ts';
 import { versionOf } from '../http/query.ts';
+import { type Answer, empty, json, list } from '../http/response.ts';
 import type { Route } from '../http/router.ts';
+import type { ApiPorts } from '../ports.ts';
 import { findObject } from './lookup.ts';
 import { commit, freshView, managerOf } from './manager-access.ts';
-import type { ApiPorts } from '../ports.ts';
 import { type Shown, showConfig, showSecret } from './representation.ts';
 
 /** Secrets and configs: made once, and changed in their labels alone. The data of a secret is never shown. */
@@ -104,7 +104,7 @@ async function updateData(ports: ApiPorts, exchange: Exchange, table: PayloadKin
 async function deleteData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<Answer> {
   await commit(ports.swarm, exchange.signal, `the ${table}`, (view) => {
     const { ID: id, Spec } = findObject(view, table, exchange.param('id'));
-    checkUnused(table, { id, name: Spec.Name ?? '' }, view.servicesUsing(table, id));
+    checkUnused(table, { id, name: Spec.Name ?? '' }, view.find('service', table, id));
     return {
       preconditions: [
         { kind: 'exists', table, id },

@@ -5,17 +5,18 @@ import {
   type NetworkAttachment,
   type NetworkId,
   type PortConfig,
+  portKey,
   restsUntil,
   type Service,
   taskNetworks,
   usesIngress,
 } from '../../model/index.ts';
-import { type Precondition, portKey, type Transaction, type View } from '../../store/index.ts';
+import type { Precondition, Transaction, View } from '../../store/index.ts';
+import { type Rested, restOf, type Writes } from './address-cooldown.ts';
 import type { AddressBooks } from './address-state.ts';
+import { whyNoAddress, whyNotAllocated } from './messages.ts';
 import type { PortBooks } from './port-state.ts';
 import { publishedPorts } from './ports.ts';
-import { type Rested, restOf, type Writes } from './address-cooldown.ts';
-import { whyNoAddress, whyNotAllocated } from './messages.ts';
 
 type Endpoint = NonNullable<Service['Endpoint']>;
 type VirtualIps = NonNullable<Endpoint['VirtualIPs']>;

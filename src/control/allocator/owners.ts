@@ -10,10 +10,11 @@ import {
   overlaps,
   type Prefix,
   parsePrefix,
+  portKey,
   type Service,
   type Task,
 } from '../../model/index.ts';
-import { type Changed, type Commit, portKey, type View } from '../../store/index.ts';
+import type { Changed, Commit, View } from '../../store/index.ts';
 import { isAssigned } from '../tasks/index.ts';
 
 /** `held`: given, but used nowhere yet, so that it is free at once when it is given back; `resting`: given back. */

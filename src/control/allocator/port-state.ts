@@ -1,5 +1,5 @@
 import type { PortConfig, ServiceId } from '../../model/index.ts';
-import { portKey } from '../../store/index.ts';
+import { portKey } from '../../model/index.ts';
 import { NumberSpace } from './number-space.ts';
 
 /** Ports that the cluster chooses by itself, as Swarm. */

@@ -1,13 +1,17 @@
 import type { Instant } from '../../base/index.ts';
-import { isTerminal, type Network, type NetworkId, NO_SERVICE, type Task } from '../../model/index.ts';
-import { INGRESS, type View } from '../../store/index.ts';
+import { INGRESS, isTerminal, type Network, type NetworkId, NO_SERVICE, type Task } from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
 import { NetworkPool } from './network-pool.ts';
 import type { SubnetUsage } from './subnet-pool.ts';
 import { heldBy } from './task-addresses.ts';
 
 /** Tasks that are or were in a network, whatever made them. Walks the tasks of the services that use it, and containers started by hand. */
 export function* tasksInNetwork(view: View, network: Network): Iterable<Task> {
-  for (const { ServiceID, SpecVersion } of view.templatesUsing(network.Spec.Ingress === true ? INGRESS : network.ID))
+  for (const { ServiceID, SpecVersion } of view.find(
+    'template',
+    'network',
+    network.Spec.Ingress === true ? INGRESS : network.ID,
+  ))
     for (const task of view.tasksOfService(ServiceID)) if (task.Internal.SpecVersion === SpecVersion) yield task;
   yield* attachedTo(view, network.ID);
 }
@@ -28,8 +32,9 @@ export function networkUsage(view: View, network: Network, now: Instant): Readon
     services.add(task.ServiceID);
     for (const { Network: id, Addresses } of heldBy(task, now).attachments) if (id === network.ID) claim(Addresses);
   }
-  for (const { ID } of view.servicesUsing('network', network.ID)) services.add(ID);
-  if (network.Spec.Ingress === true) for (const { ServiceID } of view.templatesUsing(INGRESS)) services.add(ServiceID);
+  for (const { ID } of view.find('service', 'network', network.ID)) services.add(ID);
+  if (network.Spec.Ingress === true)
+    for (const { ServiceID } of view.find('template', 'network', INGRESS)) services.add(ServiceID);
   for (const id of services)
     for (const { NetworkID, Addr } of view.get('service', id)?.Endpoint?.VirtualIPs ?? [])
       if (NetworkID === network.ID) claim([Addr]);

@@ -3,11 +3,12 @@ import {
   ADDRESS_REST_MS,
   type Cluster,
   chosenVxlanIds,
+  INGRESS,
   type Network,
   type RestingVxlanIds,
   restsUntil,
 } from '../../model/index.ts';
-import { INGRESS, type Transaction, type View } from '../../store/index.ts';
+import type { Transaction, View } from '../../store/index.ts';
 import { type Decision, settled } from '../runtime/worklist.ts';
 import { heldBy } from './task-addresses.ts';
 
@@ -63,7 +64,7 @@ function isUsed(
   now: Instant,
   work: { walked: number },
 ): boolean {
-  for (const { ServiceID, SpecVersion } of view.templatesUsing(IsIngress === true ? INGRESS : id)) {
+  for (const { ServiceID, SpecVersion } of view.find('template', 'network', IsIngress === true ? INGRESS : id)) {
     for (const task of view.tasksOfService(ServiceID)) {
       work.walked++;
       if (task.Internal.SpecVersion !== SpecVersion) continue;

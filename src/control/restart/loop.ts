@@ -11,6 +11,7 @@ import {
 import type { Changed, Transaction, View } from '../../store/index.ts';
 import type { Loop, LoopContext } from '../runtime/loop.ts';
 import { eachInSteps } from '../runtime/steps.ts';
+import { type Decision, earliest, MAX_CHANGES_PER_ACT, settled, Worklist } from '../runtime/worklist.ts';
 import {
   isAliveAgain,
   isLeaving,
@@ -22,7 +23,6 @@ import {
   type SlotKey,
   slotKeyOf,
 } from '../tasks/index.ts';
-import { type Decision, earliest, MAX_CHANGES_PER_ACT, settled, Worklist } from '../runtime/worklist.ts';
 import { decideRestart, isLost } from './decide.ts';
 
 /**
@@ -79,7 +79,8 @@ export function restartLoop(): Loop {
   };
 
   const followUp = (view: View, id: TaskId): Decision => {
-    for (const waiting of view.tasksWaitingFor(id)) if (waiting.DesiredState === 'ready') tasks.mark(waiting.ID);
+    for (const waiting of view.find('task', 'startAfter', id))
+      if (waiting.DesiredState === 'ready') tasks.mark(waiting.ID);
     return settled;
   };
 

@@ -1,9 +1,16 @@
 import { assert } from '../../base/index.ts';
-import { type Changed, type Commit, sizeOf, type Transaction, type View, type WritableTable } from '../../store/index.ts';
+import {
+  type Changed,
+  type Commit,
+  sizeOf,
+  type Transaction,
+  type View,
+  type WritableTable,
+} from '../../store/index.ts';
+import { type Loop, type LoopContext, MAX_OBJECTS_PER_ACT } from './loop.ts';
 import { Expected } from './pending-changes.ts';
 import { guarded } from './restart-on-error.ts';
-import { type Loop, type LoopContext, MAX_OBJECTS_PER_ACT } from './loop.ts';
-import { Overlay } from './staged-view.ts';
+import { StagedView } from './staged-view.ts';
 import { resultOf, sideBySide } from './steps.ts';
 import { Unwritable } from './unwritable.ts';
 import { earliest, QUARANTINE_MS } from './worklist.ts';
@@ -41,23 +48,23 @@ export function pipeline(name: string, parts: readonly Loop[]): Loop {
   };
 
   /** Gives how many changes it decided. */
-  const runLoop = (at: number, loop: Loop, overlay: Overlay, context: LoopContext): number => {
+  const runLoop = (at: number, loop: Loop, staged: StagedView, context: LoopContext): number => {
     const told: Changed[] = [];
     let decided = 0;
-    for (const transaction of loop.act(overlay, context)) {
+    for (const transaction of loop.act(staged, context)) {
       decided += sizeOf(transaction);
-      if (unwritable.leavesOut(transaction, overlay)) continue;
+      if (unwritable.leavesOut(transaction, staged)) continue;
       if (transaction.changes[0]?.kind === 'assign') {
         assert(placer === undefined || placer === at, 'one loop places tasks', { loop: loop.name });
         placer = at;
       }
-      const changes = overlay.add(transaction);
-      for (const changed of changes ?? unchanged(transaction, overlay)) {
+      const changes = staged.add(transaction);
+      for (const changed of changes ?? unchanged(transaction, staged)) {
         expected.add(changed);
         if (changes !== undefined) told.push(changed);
       }
     }
-    if (told.length > 0) tell(at, { index: overlay.index, storeTime: context.now, changes: told });
+    if (told.length > 0) tell(at, { index: staged.index, storeTime: context.now, changes: told });
     return decided;
   };
 
@@ -67,15 +74,15 @@ export function pipeline(name: string, parts: readonly Loop[]): Loop {
     takeBack(view);
     const rested = unwritable.takeRested(view, context.now);
     if (rested.length > 0) tell(0, { index: view.index, storeTime: view.storeTime, changes: rested });
-    const overlay = new Overlay(view);
+    const staged = new StagedView(view);
     const work = { objectsLeft: MAX_OBJECTS_PER_ACT };
     const shared = { ...context, committed: view, work, isResting: (id: string) => unwritable.has(id) };
     for (const [at, loop] of loops.entries()) {
       const before = work.objectsLeft;
-      const changes = runLoop(at, loop, overlay, shared);
+      const changes = runLoop(at, loop, staged, shared);
       if (changes + before - work.objectsLeft >= LARGE_PART) yield;
     }
-    const decided = overlay.transactions();
+    const decided = staged.transactions();
     expected.addPlaces(decided);
     return decided;
   }

@@ -2,10 +2,10 @@ import { expect, test } from 'vitest';
 import { assert } from '../../base/index.ts';
 import type { Task } from '../../model/index.ts';
 import { MAX_CHANGES, type Transaction } from '../../store/index.ts';
-import { Overlay } from './staged-view.ts';
 import { createTask, desire, replaceTask, specUnchanged } from '../tasks/index.ts';
 import { web } from '../testing/specs.ts';
 import { World } from '../testing/world.ts';
+import { StagedView } from './staged-view.ts';
 
 function fixture() {
   const world = new World();
@@ -18,16 +18,16 @@ function fixture() {
     assert(change.kind === 'put' && change.table === 'task', 'a task is created');
     return { task: change.object, transaction: { preconditions: [specUnchanged(service)], changes: [change] } };
   };
-  return { world, service, create, overlay: new Overlay(world.view) };
+  return { world, service, create, staged: new StagedView(world.view) };
 }
 
 test('a task that is created and changed is one put, without a precondition on what is not there yet', () => {
-  const { overlay, create, service } = fixture();
+  const { staged, create, service } = fixture();
   const { task, transaction } = create(3);
-  overlay.add(transaction);
-  overlay.add(replaceTask(task, desire(task, 'shutdown')));
-  expect(overlay.get('task', task.ID)?.DesiredState).toBe('shutdown');
-  expect(overlay.transactions()).toEqual([
+  staged.add(transaction);
+  staged.add(replaceTask(task, desire(task, 'shutdown')));
+  expect(staged.get('task', task.ID)?.DesiredState).toBe('shutdown');
+  expect(staged.transactions()).toEqual([
     {
       preconditions: [specUnchanged(service)],
       changes: [{ kind: 'put', table: 'task', object: desire(task, 'shutdown') }],
@@ -36,58 +36,58 @@ test('a task that is created and changed is one put, without a precondition on w
 });
 
 test('a task that is created and removed leaves nothing', () => {
-  const { overlay, create } = fixture();
+  const { staged, create } = fixture();
   const { task, transaction } = create(3);
-  overlay.add(transaction);
-  overlay.add({ preconditions: [], changes: [{ kind: 'remove', table: 'task', id: task.ID }] });
-  expect(overlay.transactions()).toEqual([]);
-  expect(overlay.get('task', task.ID)).toBeUndefined();
+  staged.add(transaction);
+  staged.add({ preconditions: [], changes: [{ kind: 'remove', table: 'task', id: task.ID }] });
+  expect(staged.transactions()).toEqual([]);
+  expect(staged.get('task', task.ID)).toBeUndefined();
 });
 
 test('it shows what is written over what is stored, by every way of asking', () => {
-  const { overlay, create, world, service } = fixture();
+  const { staged, create, world, service } = fixture();
   const [first, second] = world.tasks(service.ID);
   assert(first !== undefined && second !== undefined, 'two tasks run');
   const { task, transaction } = create(3);
-  overlay.add(transaction);
-  overlay.add({ preconditions: [], changes: [{ kind: 'remove', table: 'task', id: first.ID }] });
+  staged.add(transaction);
+  staged.add({ preconditions: [], changes: [{ kind: 'remove', table: 'task', id: first.ID }] });
   const ids = [second.ID, task.ID];
-  expect([...overlay.tasksOfService(service.ID)].map(({ ID }) => ID)).toEqual(ids);
-  expect([...overlay.list('task')].map(({ ID }) => ID)).toEqual(ids);
-  expect([...overlay.tasksOfSlot(service.ID, 1)]).toEqual([]);
-  expect([...overlay.tasksOfSlot(service.ID, 3)].map(({ ID }) => ID)).toEqual([task.ID]);
-  expect([...overlay.tasksOfNode(second.NodeID ?? ('' as never))].map(({ ID }) => ID)).toEqual([second.ID]);
-  expect(overlay.count('task')).toBe(2);
+  expect([...staged.tasksOfService(service.ID)].map(({ ID }) => ID)).toEqual(ids);
+  expect([...staged.list('task')].map(({ ID }) => ID)).toEqual(ids);
+  expect([...staged.tasksOfSlot(service.ID, 1)]).toEqual([]);
+  expect([...staged.tasksOfSlot(service.ID, 3)].map(({ ID }) => ID)).toEqual([task.ID]);
+  expect([...staged.tasksOfNode(second.NodeID ?? ('' as never))].map(({ ID }) => ID)).toEqual([second.ID]);
+  expect(staged.count('task')).toBe(2);
 });
 
 test('a transaction that builds on two others joins them, so that all are applied or none', () => {
-  const { overlay, create } = fixture();
+  const { staged, create } = fixture();
   const a = create(3);
   const b = create(4);
-  overlay.add(a.transaction);
-  overlay.add(b.transaction);
-  expect(overlay.transactions()).toHaveLength(2);
-  overlay.add({
+  staged.add(a.transaction);
+  staged.add(b.transaction);
+  expect(staged.transactions()).toHaveLength(2);
+  staged.add({
     preconditions: [],
     changes: [a.task, b.task].map((task) => ({ kind: 'put', table: 'task', object: desire(task, 'remove') })),
   });
-  expect(overlay.transactions()).toHaveLength(1);
+  expect(staged.transactions()).toHaveLength(1);
 });
 
 test('what would make a transaction too large is put off', () => {
-  const { overlay, create } = fixture();
+  const { staged, create } = fixture();
   const { task, transaction } = create(3);
-  overlay.add(transaction);
+  staged.add(transaction);
   const changes = Array.from({ length: MAX_CHANGES }, (_, at) => create(at + 10).transaction.changes).flat();
   const large = { preconditions: [], changes: [...changes, ...replaceTask(task, desire(task, 'remove')).changes] };
-  expect(overlay.add(large)).toBeUndefined();
-  expect(overlay.get('task', task.ID)?.DesiredState).toBe('running');
+  expect(staged.add(large)).toBeUndefined();
+  expect(staged.get('task', task.ID)?.DesiredState).toBe('running');
 });
 
 test('tasks that are committed are placed by one transaction; one that is written here is placed by its own', () => {
-  const { world, overlay, create, service } = fixture();
+  const { world, staged, create, service } = fixture();
   const { task, transaction } = create(3);
-  overlay.add(transaction);
+  staged.add(transaction);
   const [known] = world.tasks(service.ID);
   const nodeId = [...world.view.list('node')][0]?.ID;
   assert(known !== undefined && nodeId !== undefined, 'a task and a node');
@@ -99,21 +99,21 @@ test('tasks that are committed are placed by one transaction; one that is writte
     at: 1_000,
     places: [place(known), place(task)],
   } as const;
-  const changes = overlay.add({ preconditions: [], changes: [assign] });
+  const changes = staged.add({ preconditions: [], changes: [assign] });
   // Of the other one its commit tells.
   expect(changes?.map(({ id }) => id)).toEqual([task.ID]);
   for (const { ID } of [known, task]) {
-    expect(overlay.get('task', ID)).toMatchObject({ NodeID: nodeId, Status: { State: 'assigned', Message: 'placed' } });
-    expect([...overlay.tasksOfNode(nodeId)].map((one) => one.ID)).toContain(ID);
+    expect(staged.get('task', ID)).toMatchObject({ NodeID: nodeId, Status: { State: 'assigned', Message: 'placed' } });
+    expect([...staged.tasksOfNode(nodeId)].map((one) => one.ID)).toContain(ID);
   }
-  expect(overlay.transactions()).toMatchObject([
+  expect(staged.transactions()).toMatchObject([
     {
       preconditions: [specUnchanged(service), { kind: 'exists', table: 'node', id: nodeId }],
       changes: [{ kind: 'put', object: { ID: task.ID, NodeID: nodeId } }],
     },
     { preconditions: [], changes: [{ kind: 'assign', places: [{ taskId: known.ID }] }] },
   ]);
-  const placed = overlay.get('task', known.ID);
+  const placed = staged.get('task', known.ID);
   assert(placed !== undefined, 'it is there');
-  expect(overlay.add(replaceTask(placed, desire(placed, 'shutdown')))).toBeUndefined();
+  expect(staged.add(replaceTask(placed, desire(placed, 'shutdown')))).toBeUndefined();
 });

@@ -1,5 +1,5 @@
 import { assert } from '../../base/index.ts';
-import type { Cluster, NodeId, Service, ServiceId, Task, TaskId, TaskTemplate } from '../../model/index.ts';
+import type { Cluster, IndexName, NodeId, ServiceId, Task, TaskTemplate } from '../../model/index.ts';
 import {
   type Assign,
   type AssignedPlace,
@@ -9,13 +9,14 @@ import {
   MAX_CHANGES,
   type ObjectChange,
   type Precondition,
+  SecondaryIndexes,
   type TableName,
   type Tables,
+  TaskIndex,
   type Transaction,
   type View,
 } from '../../store/index.ts';
 import { preconditionKey } from './precondition-key.ts';
-import { WrittenTasks } from './written-tasks.ts';
 
 interface Draft {
   readonly preconditions: Map<string, Precondition>;
@@ -40,14 +41,14 @@ interface Written {
  * earlier one is folded into that one, so that a task can be created, made pending and placed by one put in one log entry, and no
  * transaction depends on another that may be dropped.
  */
-export class Overlay implements View {
+export class StagedView implements View {
   readonly #base: View;
   readonly #drafts: Draft[] = [];
   readonly #assignments: Transaction[] = [];
   readonly #written = new Map<string, Written>();
   /** Those of `#assignments` whose tasks do not stand in `#written` yet: most acts place last, and nobody asks. */
   #unread: Assign[] = [];
-  readonly #tasks = new WrittenTasks();
+  readonly #tables = new Map<TableName, StagedTable<TableName>>();
 
   constructor(base: View) {
     this.#base = base;
@@ -148,7 +149,11 @@ export class Overlay implements View {
   }
 
   byName<T extends TableName>(table: T, name: string): ReadonlyArray<Tables[T]> {
-    return this.#base.byName(table, name);
+    return [...this.#merge(table, this.#base.byName(table, name), (staged) => staged.indexes.byName(name))];
+  }
+
+  find<T extends TableName>(table: T, index: IndexName<T>, key: string): Iterable<Tables[T]> {
+    return this.#merge(table, this.#base.find(table, index, key), (staged) => staged.indexes.find(index, key));
   }
 
   byIdPrefix<T extends TableName>(table: T, prefix: string): ReadonlyArray<Tables[T]> {
@@ -159,46 +164,38 @@ export class Overlay implements View {
     return this.#base.template(serviceId, specVersion);
   }
 
-  *tasksOfService(serviceId: ServiceId): Iterable<Task> {
-    yield* this.#unwritten(this.#base.tasksOfService(serviceId));
-    yield* this.#writtenTasks().ofService(serviceId);
+  tasksOfService(serviceId: ServiceId): Iterable<Task> {
+    return this.#merge('task', this.#base.tasksOfService(serviceId), ({ tasks }) => tasks.ofService(serviceId));
   }
 
   *slotsOfService(serviceId: ServiceId): Iterable<number> {
     yield* this.#base.slotsOfService(serviceId);
-    const written = new Set(Array.from(this.#writtenTasks().ofService(serviceId), ({ Slot }) => Slot));
-    for (const slot of written) if (isEmpty(this.#base.tasksOfSlot(serviceId, slot))) yield slot;
+    const staged = [...(this.#indexed('task')?.tasks.slotsOf(serviceId) ?? [])];
+    for (const slot of staged) if (isEmpty(this.#base.tasksOfSlot(serviceId, slot))) yield slot;
   }
 
-  *tasksOfSlot(serviceId: ServiceId, slot: number): Iterable<Task> {
-    yield* this.#unwritten(this.#base.tasksOfSlot(serviceId, slot));
-    yield* this.#writtenTasks().ofSlot(serviceId, slot);
+  tasksOfSlot(serviceId: ServiceId, slot: number): Iterable<Task> {
+    return this.#merge('task', this.#base.tasksOfSlot(serviceId, slot), ({ tasks }) => tasks.ofSlot(serviceId, slot));
   }
 
-  *tasksOfNode(nodeId: NodeId): Iterable<Task> {
-    yield* this.#unwritten(this.#base.tasksOfNode(nodeId));
-    yield* this.#writtenTasks().ofNode(nodeId);
+  tasksOfNode(nodeId: NodeId): Iterable<Task> {
+    return this.#merge('task', this.#base.tasksOfNode(nodeId), ({ tasks }) => tasks.ofNode(nodeId));
   }
 
-  *tasksWaitingFor(taskId: TaskId): Iterable<Task> {
-    yield* this.#unwritten(this.#base.tasksWaitingFor(taskId));
-    yield* this.#writtenTasks().waitingFor(taskId);
-  }
-
-  servicesPublishing(port: string): Iterable<Service> {
-    return this.#base.servicesPublishing(port);
-  }
-
-  templatesUsing(network: string): Iterable<TaskTemplate> {
-    return this.#base.templatesUsing(network);
-  }
-
-  servicesUsing(table: 'secret' | 'config' | 'network', id: string): Iterable<Service> {
-    return this.#base.servicesUsing(table, id);
-  }
-
-  *#unwritten(tasks: Iterable<Task>): Iterable<Task> {
-    for (const task of tasks) if (!this.#writes().has(task.ID)) yield task;
+  /** Yields the committed results of an index query that no staged write replaces, followed by the staged results. */
+  *#merge<T extends TableName>(
+    table: T,
+    committed: Iterable<Tables[T]>,
+    query: (staged: StagedTable<T>) => Iterable<string>,
+  ): Iterable<Tables[T]> {
+    for (const object of committed) if (!this.#writes().has(idOf(object))) yield object;
+    const staged = this.#indexed(table);
+    if (staged === undefined) return;
+    for (const id of query(staged)) {
+      const object = staged.rows.get(id);
+      // A loop may keep an iterator across steps, and a later loop may have removed the object in the meantime.
+      if (object !== undefined) yield object;
+    }
   }
 
   /** The drafts whose objects this transaction writes, or whose outcome it takes for granted. */
@@ -264,24 +261,35 @@ export class Overlay implements View {
         assert(before !== undefined, 'a task that is placed exists', { id: taskId });
         const after = assigned(before, nodeId);
         this.#written.set(taskId, { table: 'task', object: after, draft: assignments });
-        this.#tasks.note({ before, after });
+        this.#stage('task', taskId, after);
       }
     }
     this.#unread = [];
   }
 
-  #writtenTasks(): WrittenTasks {
+  #stage(table: TableName, id: string, object: Tables[TableName] | undefined): void {
+    let staged = this.#tables.get(table);
+    if (staged === undefined) {
+      staged = new StagedTable(table);
+      this.#tables.set(table, staged);
+    }
+    staged.unindexed.set(id, object);
+  }
+
+  /** Returns the staged objects of a table with up-to-date indexes, or undefined if the table was not written. */
+  #indexed<T extends TableName>(table: T): StagedTable<T> | undefined {
     this.#writes();
-    return this.#tasks;
+    // `#stage` creates each entry for the table that is its key.
+    const staged = this.#tables.get(table) as StagedTable<T> | undefined;
+    staged?.updateIndexes();
+    return staged;
   }
 
   #write(change: ObjectChange, draft: Draft): Changed {
     const id = idOfChange(change);
     const before = this.get(change.table, id);
     const after = change.kind === 'put' ? change.object : undefined;
-    // An object of the table of tasks is a task.
-    if (change.table === 'task')
-      this.#tasks.note({ before: before as Task | undefined, after: after as Task | undefined });
+    this.#stage(change.table, id, after);
     const other = this.#writes().get(id);
     assert(other === undefined || other.table === change.table, 'ids are unique over all tables', { id });
     this.#writes().set(id, { table: change.table, object: after, draft });
@@ -294,6 +302,34 @@ export class Overlay implements View {
       ...(before === undefined ? {} : { before }),
       ...(after === undefined ? {} : { after }),
     } as Changed;
+  }
+}
+
+/** The staged objects of one table. Indexing is deferred until the first query, because most passes never query what they wrote. */
+class StagedTable<T extends TableName> {
+  /** Writes since the last query; undefined marks a removal. */
+  readonly unindexed = new Map<string, Tables[T] | undefined>();
+  readonly rows = new Map<string, Tables[T]>();
+  readonly indexes: SecondaryIndexes<T>;
+  /** Stays empty unless this is the task table. */
+  readonly tasks = new TaskIndex(this.rows as Map<string, Task>);
+  readonly #table: T;
+
+  constructor(table: T) {
+    this.#table = table;
+    this.indexes = new SecondaryIndexes(table);
+  }
+
+  updateIndexes(): void {
+    if (this.unindexed.size === 0) return;
+    for (const [id, after] of this.unindexed) {
+      const before = this.rows.get(id);
+      if (after === undefined) this.rows.delete(id);
+      else this.rows.set(id, after);
+      this.indexes.replace(id, before, after);
+      if (this.#table === 'task') this.tasks.replace(before as Task | undefined, after as Task | undefined);
+    }
+    this.unindexed.clear();
   }
 }
 

@@ -6,15 +6,14 @@ import type { Metric, Sample } from './text-format.ts';
 export function clusterMetrics({ member, measures }: Facts): Metric[] {
   const manager = member?.manager;
   if (manager === undefined) return [];
-  const { log, nodes, tasks, services, networks, secrets, configs, sessions } = manager.figures();
-  const objects = Object.entries({ service: services, network: networks, secret: secrets, config: configs });
+  const { log, nodes, tasks, objects, sessions } = manager.figures();
   return [
     gauge('ruche_nodes', 'Nodes by state', byNodeState(nodes)),
     gauge('ruche_tasks', 'Tasks by observed state, those kept as history included', byTaskState(tasks)),
     gauge(
       'ruche_objects',
       'Other objects of the cluster by kind',
-      objects.map(([kind, value]) => ({ labels: { kind }, value })),
+      Array.from(objects, ([kind, value]) => ({ labels: { kind }, value })),
     ),
     gauge(
       'ruche_feature_level',

@@ -20,15 +20,15 @@ export function dockerMetrics(facts: Facts): Metric[] {
 function managerMetrics({ member, measures }: Facts): Metric[] {
   const manager = member?.manager;
   if (manager === undefined) return [];
-  const { nodes, tasks, services, networks, secrets, configs } = manager.figures();
+  const { nodes, tasks, objects } = manager.figures();
   return [
     gauge('swarm_manager_leader', 'Whether this manager leads', manager.leadership().role === 'leader'),
     gauge('swarm_manager_nodes', 'Nodes by state', byNodeState(nodes)),
     gauge('swarm_manager_tasks_total', 'Tasks by state', byTaskState(tasks)),
-    gauge('swarm_manager_services_total', 'Services', services),
-    gauge('swarm_manager_networks_total', 'Networks', networks),
-    gauge('swarm_manager_secrets_total', 'Secrets', secrets),
-    gauge('swarm_manager_configs_total', 'Configs', configs),
+    gauge('swarm_manager_services_total', 'Services', objects.get('service')),
+    gauge('swarm_manager_networks_total', 'Networks', objects.get('network')),
+    gauge('swarm_manager_secrets_total', 'Secrets', objects.get('secret')),
+    gauge('swarm_manager_configs_total', 'Configs', objects.get('config')),
     durations('swarm_raft_transaction_latency_seconds', 'As ruche_commit_seconds', measures.commits),
     durations('swarm_dispatcher_scheduling_delay_seconds', 'As ruche_starting_seconds', measures.starting),
   ];

@@ -21,6 +21,9 @@ import type { InternalMeta, Meta } from '../meta.ts';
 /** Where nodes take each other's packets of networks, unless `docker swarm init --data-path-port` names another port. */
 export const DEFAULT_DATA_PATH_PORT = 4789;
 
+/** Prefix length of the subnets that are allocated from the default address pool. */
+export const DEFAULT_SUBNET_SIZE = 24;
+
 /** The cluster's settings. `POST /swarm/update` replaces them whole; init merges what is given over the defaults. */
 export const swarmSpecSchema = struct('Spec', {
   Name: string(),

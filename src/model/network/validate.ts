@@ -1,8 +1,8 @@
 import { Refusal } from '../../base/index.ts';
-import { canonicalNetworkSpec } from '../canonical.ts';
+import { canonical } from '../json/canonical.ts';
 import { checkDnsName } from '../names.ts';
 import { addressBits, type Cidr, cidrContains, parseCidr } from './address.ts';
-import type { NetworkSpec } from './network.ts';
+import { type NetworkSpec, networkCreateSchema } from './network.ts';
 import { formatPrefix, overlaps, type Prefix, parseAddress, parsePrefix, sizeOf } from './prefix.ts';
 import { chosenVxlanIds, isClusterWide, MTU_OPTION, MTUS } from './rules.ts';
 import { specialMeaning } from './special-ranges.ts';
@@ -127,4 +127,9 @@ function checkPool(subnet: string, range: string, gateway: string): void {
 
 function holds(cidr: Cidr | undefined, bits: string): boolean {
   return cidr !== undefined && cidrContains(cidr, bits);
+}
+
+export function canonicalNetworkSpec(spec: NetworkSpec, apiMinor?: number): NetworkSpec {
+  const { CheckDuplicate: _, Scope: _scope, ...rest } = canonical(networkCreateSchema, spec, apiMinor);
+  return canonical(networkCreateSchema, { ...rest, Driver: rest.Driver ?? 'overlay' });
 }

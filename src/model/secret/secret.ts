@@ -1,26 +1,25 @@
 import type { Static } from 'typebox';
-import type { ConfigId, SecretId } from '../ids.ts';
+import { Refusal } from '../../base/index.ts';
+import type { SecretId } from '../ids.ts';
+import { show } from '../json/api-form.ts';
+import { canonical } from '../json/canonical.ts';
 import { always, bytes, map, since, string, struct } from '../json/schema.ts';
-import type { InternalMeta, Meta } from '../meta.ts';
+import type { Kind } from '../kind.ts';
+import { type InternalMeta, type Meta, metaFields } from '../meta.ts';
+import { checkSecretName } from '../names.ts';
+import { checkTemplating, driverSchema, isWithin } from './payload.ts';
 
-const driver = () => struct('Driver', { Name: string(), Options: map(string()) });
+/** Swarm's limit, exclusive. */
+const SECRET_LIMIT_BYTES = 500 * 1024;
 
 export const secretSpecSchema = struct('SecretSpec', {
   Name: string(),
   Labels: always(map(string())),
   Data: bytes(),
-  Driver: driver(),
-  Templating: since(37, driver()),
+  Driver: driverSchema,
+  Templating: since(37, driverSchema),
 });
 export type SecretSpec = Static<typeof secretSpecSchema>;
-
-export const configSpecSchema = struct('ConfigSpec', {
-  Name: string(),
-  Labels: always(map(string())),
-  Data: bytes(),
-  Templating: since(37, driver()),
-});
-export type ConfigSpec = Static<typeof configSpecSchema>;
 
 /** `Spec.Data` is absent here: what must not leave the server stands under `Internal`. */
 export interface Secret extends Meta {
@@ -29,8 +28,41 @@ export interface Secret extends Meta {
   readonly Internal: InternalMeta & { readonly Data?: string };
 }
 
-export interface Config extends Meta {
-  readonly ID: ConfigId;
-  readonly Spec: ConfigSpec;
-  readonly Internal: InternalMeta;
+const secretApiSchema = struct('Secret', {
+  ...metaFields,
+  Spec: always(
+    struct('SecretSpec', {
+      Name: string(),
+      Labels: always(map(string())),
+      Driver: driverSchema,
+      Templating: driverSchema,
+    }),
+  ),
+});
+
+export const secretKind: Kind<Secret> = {
+  nameOf: (secret) => secret.Spec.Name,
+  lookupIgnoresCase: true,
+  indexes: {},
+  present: (secret, apiMinor) => show(secretApiSchema, secret, apiMinor),
+  events: {},
+  countInMetrics: true,
+};
+
+export function canonicalSecretSpec(spec: SecretSpec, apiMinor?: number): SecretSpec {
+  return canonical(secretSpecSchema, spec, apiMinor);
+}
+
+/** A new secret's spec as it is stored. */
+export function acceptSecretSpec(sent: SecretSpec, apiMinor?: number): SecretSpec {
+  const spec = canonicalSecretSpec(sent, apiMinor);
+  checkSecretName(spec.Name);
+  if (spec.Driver !== undefined) {
+    const name = spec.Driver.Name ?? '';
+    if (name === '') throw new Refusal('secret-driver-name');
+    throw new Refusal('secret-driver-unknown', { name });
+  }
+  if (!isWithin(spec.Data, SECRET_LIMIT_BYTES)) throw new Refusal('secret-data-size');
+  checkTemplating(spec);
+  return spec;
 }

@@ -1,7 +1,7 @@
 import { equalCanonical } from '../json/canonical.ts';
 import { matchesConstraints, parseConstraints } from '../node/constraint.ts';
 import type { Node } from '../node/node.ts';
-import type { TaskTemplate } from './service.ts';
+import type { TaskTemplate } from '../task-template/task-template.ts';
 
 /** How far two templates of a service are apart: `placement` = in nothing else. */
 export type TemplateDifference = 'none' | 'placement' | 'other';

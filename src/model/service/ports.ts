@@ -16,12 +16,12 @@ export interface PortHolder {
 export function checkPortConflicts(spec: ServiceSpec, others: Iterable<PortHolder>): void {
   const wanted = fixedPorts(spec.EndpointSpec?.Ports);
   if (wanted.length === 0) return;
-  const ingress = new Map(wanted.filter((port) => port.PublishMode !== 'host').map((port) => [keyOf(port), port]));
-  const all = new Map(wanted.map((port) => [keyOf(port), port]));
+  const ingress = new Map(wanted.filter((port) => port.PublishMode !== 'host').map((port) => [portKey(port), port]));
+  const all = new Map(wanted.map((port) => [portKey(port), port]));
   for (const other of others) {
     for (const held of [...fixedPorts(other.Spec.EndpointSpec?.Ports), ...fixedPorts(other.Endpoint?.Ports)]) {
       const isHost = held.PublishMode === 'host';
-      const clash = (isHost ? ingress : all).get(keyOf(held));
+      const clash = (isHost ? ingress : all).get(portKey(held));
       if (clash === undefined) continue;
       throw new Refusal('port-in-use', {
         port: clash.PublishedPort,
@@ -33,10 +33,11 @@ export function checkPortConflicts(spec: ServiceSpec, others: Iterable<PortHolde
   }
 }
 
-function fixedPorts(ports: readonly PortConfig[] | undefined): readonly PortConfig[] {
+export function fixedPorts(ports: readonly PortConfig[] | undefined): readonly PortConfig[] {
   return (ports ?? []).filter((port) => (port.PublishedPort ?? 0) !== 0);
 }
 
-function keyOf(port: PortConfig): string {
-  return `${port.PublishedPort}/${port.Protocol ?? 'tcp'}`;
+/** Identifies a published port, for example `tcp/8080`. */
+export function portKey({ Protocol = 'tcp', PublishedPort = 0 }: PortConfig): string {
+  return `${Protocol}/${PublishedPort}`;
 }

@@ -1,6 +1,6 @@
 import type { NetworkId, ServiceId, TaskId } from '../ids.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
-import type { EndpointSpec, PortConfig, ServiceSpec, TaskSpec } from './service-spec.ts';
+import type { EndpointSpec, PortConfig, ServiceSpec } from './service-spec.ts';
 
 export type UpdateState =
   | 'updating'
@@ -60,20 +60,4 @@ export interface Service extends Meta {
   /** Of jobs only: their present run, the first is 0. */
   readonly JobStatus?: { readonly JobIteration: { readonly Index: number }; readonly LastExecution?: Timestamp };
   readonly Internal: ServiceInternal;
-}
-
-/**
- * What all tasks of one spec version of a service share: immutable, kept while the service or a task refers to it.
- * Key in the store: `templateKey(ServiceID, SpecVersion)`.
- */
-export interface TaskTemplate {
-  readonly ServiceID: ServiceId;
-  readonly SpecVersion: number;
-  /** The service's name and labels then, for container labels and names. */
-  readonly ServiceName: string;
-  readonly ServiceLabels?: Readonly<Record<string, string>>;
-  readonly Spec: TaskSpec;
-  readonly EndpointSpec?: EndpointSpec;
-  readonly Credentials?: PullCredentials;
-  readonly Internal: InternalMeta;
 }

@@ -1,7 +1,10 @@
 import type { Static } from 'typebox';
 import type { NodeId, VolumeId } from '../ids.ts';
-import { int64, list, map, string, struct, word } from '../json/schema.ts';
-import type { InternalMeta, Meta } from '../meta.ts';
+import { show } from '../json/api-form.ts';
+import { canonical } from '../json/canonical.ts';
+import { always, int64, list, map, string, struct, word } from '../json/schema.ts';
+import type { Kind } from '../kind.ts';
+import { type InternalMeta, type Meta, metaFields } from '../meta.ts';
 
 export const clusterVolumeSpecSchema = struct('volume.ClusterVolumeSpec', {
   Group: string(),
@@ -41,4 +44,29 @@ export interface Volume extends Meta {
   readonly Spec: ClusterVolumeSpec;
   readonly PublishStatus?: ReadonlyArray<{ readonly NodeID: NodeId; readonly State: PublishState }>;
   readonly Internal: InternalMeta;
+}
+
+const clusterVolumeApiSchema = struct('volume.ClusterVolume', {
+  ...metaFields,
+  Spec: always(clusterVolumeSpecSchema),
+  PublishStatus: list(struct('volume.PublishStatus', { NodeID: string(), State: string() })),
+});
+
+export const volumeKind: Kind<Volume> = {
+  nameOf: (volume) => volume.Name,
+  indexes: {},
+  present: (volume, apiMinor) => ({
+    ClusterVolume: show(clusterVolumeApiSchema, volume, apiMinor),
+    CreatedAt: volume.CreatedAt,
+    Driver: volume.Driver,
+    Labels: volume.Labels ?? null,
+    Mountpoint: '',
+    Name: volume.Name,
+    Options: null,
+    Scope: 'global',
+  }),
+};
+
+export function canonicalVolumeSpec(spec: ClusterVolumeSpec, apiMinor?: number): ClusterVolumeSpec {
+  return canonical(clusterVolumeSpecSchema, spec, apiMinor);
 }

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { checkEntry } from './entry-check.ts';
 import { cluster, nodeObject, put, serviceObject } from '../testing.ts';
+import { checkEntry } from './entry-check.ts';
 
 const entryOf = (preconditions: readonly unknown[], changes: readonly unknown[]) =>
   ({ version: 1, epoch: 1, storeTime: 0, transactions: [{ preconditions, changes }] }) as never;
@@ -24,33 +24,53 @@ test('what the loops and the API write passes', () => {
 const internal = { Internal: { Revision: 0 } };
 
 test.each([
-  [[], [undefined], 'a change is no record'],
-  [[], [{ kind: 'put', table: 'pod', object: { ID: 'a', ...internal } }], 'table pod'],
-  [[], [{ kind: 'put', table: 'template', object: { ID: 'a', ...internal } }], 'table template'],
-  [[], [{ kind: 'alter', table: 'node', object: { ID: 'a', ...internal } }], 'of kind alter'],
-  [[], [{ kind: 'put', table: 'node', object: internal }], 'a node has no id'],
-  [[], [{ kind: 'put', table: 'node', object: { ID: 'a', Spec: {} } }], 'node a has no internal part'],
-  [[], [{ kind: 'put', table: 'secret', object: { ID: 'a', Spec: null, ...internal } }], 'spec that is no record'],
-  [[], [{ kind: 'put', table: 'service', object: { ID: 'a', ...internal } }], 'service a has no spec'],
+  [[], [undefined], 'unknown change kind undefined'],
+  [[], [{ kind: 'put', table: 'pod', object: { ID: 'a', ...internal } }], 'put change: /table must'],
+  [[], [{ kind: 'put', table: 'template', object: { ID: 'a', ...internal } }], 'put change: /table must'],
+  [[], [{ kind: 'alter', table: 'node', object: { ID: 'a', ...internal } }], 'unknown change kind alter'],
+  [[], [{ kind: 'put', table: 'node', object: internal }], '/object must have required properties ID'],
   [
     [],
-    [{ kind: 'put', table: 'node', object: { ID: 'a', Description: { Hostname: 5 }, ...internal } }],
-    'node a has a name that is no text',
+    [{ kind: 'put', table: 'node', object: { ID: 'a', Spec: {} } }],
+    '/object must have required properties Internal',
+  ],
+  [
+    [],
+    [{ kind: 'put', table: 'secret', object: { ID: 'a', Spec: null, ...internal } }],
+    'secret a: /Spec must be object',
+  ],
+  [
+    [],
+    [{ kind: 'put', table: 'service', object: { ID: 'a', ...internal } }],
+    'service a: it must have required properties Spec',
+  ],
+  [
+    [],
+    [{ kind: 'put', table: 'node', object: { ID: 'a', Spec: {}, Description: { Hostname: 5 }, ...internal } }],
+    'node a: the name must be a string',
   ],
   [
     [],
     [{ kind: 'put', table: 'network', object: { ID: 'a', Spec: { Name: [] }, ...internal } }],
-    'name that is no text',
+    'network a: the name must be a string',
   ],
-  [[], [{ kind: 'put', table: 'task', object: { ID: 'a', ServiceID: 's', ...internal } }], 'no slot of a service'],
-  [[], [{ kind: 'remove', table: 'task', id: '' }], 'names no id'],
-  [[], [{ kind: 'assign', table: 'node', message: '', at: 0, places: [] }], 'table node'],
-  [[], [{ kind: 'assign', table: 'task', at: 0, places: [] }], 'lacks its message or time'],
-  [[], [{ kind: 'assign', table: 'task', message: '', at: 0 }], 'names no places'],
-  [[], [{ kind: 'assign', table: 'task', message: '', at: 0, places: [{ taskId: 'a', revision: 1 }] }], 'lacks a task'],
-  [[{ kind: 'hopes', table: 'task', id: 'a' }], [], 'of kind hopes'],
-  [[{ kind: 'exists', table: 'pod', id: 'a' }], [], 'table pod'],
-  [[{ kind: 'nameFree', table: 'service' }], [], 'names none'],
-])('%j %j is told: %s', (preconditions, changes, problem) => {
+  [
+    [],
+    [{ kind: 'put', table: 'task', object: { ID: 'a', ServiceID: 's', ...internal } }],
+    'task a: it must have required properties Slot',
+  ],
+  [[], [{ kind: 'remove', table: 'task', id: '' }], 'remove change: /id must'],
+  [[], [{ kind: 'assign', table: 'node', message: '', at: 0, places: [] }], 'assign change: /table must'],
+  [[], [{ kind: 'assign', table: 'task', at: 0, places: [] }], 'required properties message'],
+  [[], [{ kind: 'assign', table: 'task', message: '', at: 0 }], 'required properties places'],
+  [
+    [],
+    [{ kind: 'assign', table: 'task', message: '', at: 0, places: [{ taskId: 'a', revision: 1 }] }],
+    '/places/0 must have required properties nodeId',
+  ],
+  [[{ kind: 'hopes', table: 'task', id: 'a' }], [], 'unknown precondition kind hopes'],
+  [[{ kind: 'exists', table: 'pod', id: 'a' }], [], 'exists precondition: /table must'],
+  [[{ kind: 'nameFree', table: 'service' }], [], 'required properties name'],
+])('rejects preconditions %j with changes %j: %s', (preconditions, changes, problem) => {
   expect(() => checkEntry(entryOf(preconditions, changes))).toThrow(problem);
 });

@@ -1,7 +1,8 @@
 import { type Instant, Refusal } from '../../base/index.ts';
+import { kindNames } from '../../model/index.ts';
 import type { Rows } from '../contents.ts';
+import { isTableName, perTable, type TableName, type Tables } from '../tables.ts';
 import { packer } from './packer.ts';
-import { isTableName, type TableName, type Tables, tableNames } from '../tables.ts';
 
 // snapshot: header chunk | slice chunk … | end chunk     chunk boundaries are kept by whoever carries it
 // header:   | u8 format version | msgpack { index, storeTime } |
@@ -36,21 +37,7 @@ export interface SnapshotHeader {
 
 /** Copies the references: 20 to 30 ms for a million tasks. */
 export function holdState(rows: Rows, index: number, storeTime: Instant): HeldState {
-  return {
-    index,
-    storeTime,
-    tables: {
-      cluster: rows.cluster.toArray(),
-      node: rows.node.toArray(),
-      service: rows.service.toArray(),
-      task: rows.task.toArray(),
-      template: rows.template.toArray(),
-      network: rows.network.toArray(),
-      secret: rows.secret.toArray(),
-      config: rows.config.toArray(),
-      volume: rows.volume.toArray(),
-    },
-  };
+  return { index, storeTime, tables: perTable((table) => rows[table].toArray()) };
 }
 
 /**
@@ -60,7 +47,7 @@ export function holdState(rows: Rows, index: number, storeTime: Instant): HeldSt
 export function* snapshotSlices(held: HeldState): Generator<Uint8Array> {
   yield headerChunk(held);
   let objects = 0;
-  for (const table of tableNames) {
+  for (const table of kindNames) {
     const rows: readonly Tables[TableName][] = held.tables[table];
     for (let from = 0; from < rows.length; ) {
       const slice = sliceFrom(rows, from);

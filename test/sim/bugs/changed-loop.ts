@@ -159,10 +159,10 @@ function seen(view: View, look: Look): View {
     slotsOfService: (serviceId) => view.slotsOfService(serviceId),
     tasksOfSlot: (serviceId, slot) => each(view.tasksOfSlot(serviceId, slot)),
     tasksOfNode: (nodeId) => each(view.tasksOfNode(nodeId)),
-    tasksWaitingFor: (taskId) => each(view.tasksWaitingFor(taskId)),
-    servicesPublishing: (port) => view.servicesPublishing(port),
-    templatesUsing: (network) => view.templatesUsing(network),
-    servicesUsing: (table, id) => view.servicesUsing(table, id),
+    find: (table, index, key) => {
+      const found = view.find(table, index, key);
+      return table === 'task' ? Array.from(found, (task) => lookAt(look, table, task) ?? task) : found;
+    },
   };
 }
 

@@ -1,5 +1,5 @@
-import { equalCanonical } from '../../../src/model/index.ts';
-import { idOf, tableNames, type View } from '../../../src/store/index.ts';
+import { equalCanonical, kindNames } from '../../../src/model/index.ts';
+import { idOf, type View } from '../../../src/store/index.ts';
 import { requestOf } from '../workload/service-spec.ts';
 import type { World } from '../world/world.ts';
 import type { Invariant } from './invariant.ts';
@@ -62,7 +62,7 @@ function compare(world: World, before: View, after: View): void {
 function lostOf(before: View, after: View): string | undefined {
   if (after.index < before.index) return `entry ${before.index} was applied, and the log ends at ${after.index}`;
   if (after.storeTime < before.storeTime) return 'store time went back over a restart';
-  for (const table of tableNames) {
+  for (const table of kindNames) {
     for (const object of before.list(table)) {
       const id = idOf(object);
       const found = after.get(table, id);

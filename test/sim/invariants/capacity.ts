@@ -7,12 +7,13 @@ import {
   type Node,
   type NodeId,
   parseConstraints,
+  portKey,
   reservations,
   type ServiceId,
   type Task,
   type TaskTemplate,
 } from '../../../src/model/index.ts';
-import { portKey, type View } from '../../../src/store/index.ts';
+import type { View } from '../../../src/store/index.ts';
 
 /** What the tasks on a node hold there, counted anew from the store. */
 export interface Held {

@@ -45,7 +45,7 @@ function compare(world: World, view: View): void {
       tasks.filter(({ NodeID }) => NodeID === ID),
     );
   for (const [id, waiting] of groups(tasks, ({ Internal }) => Internal.StartAfter))
-    if (id !== undefined) expect(`tasks waiting for ${id}`, view.tasksWaitingFor(id), waiting);
+    if (id !== undefined) expect(`tasks waiting for ${id}`, view.find('task', 'startAfter', id), waiting);
   for (const service of services)
     expect(`services named ${service.Spec.Name}`, view.byName('service', service.Spec.Name ?? ''), [service]);
   compareTemplates(world, view, services, tasks);

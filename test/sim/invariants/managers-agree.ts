@@ -1,6 +1,6 @@
 import { Refusal } from '../../../src/base/index.ts';
-import { equalCanonical } from '../../../src/model/index.ts';
-import { idOf, tableNames, type View } from '../../../src/store/index.ts';
+import { equalCanonical, kindNames } from '../../../src/model/index.ts';
+import { idOf, type View } from '../../../src/store/index.ts';
 import { type Micros, ms } from '../virtual/index.ts';
 import type { World } from '../world/world.ts';
 import { noteRollbacks } from './acknowledged-writes-persist.ts';
@@ -45,7 +45,7 @@ export const managersAgree: Invariant = {
 
 function differenceOf(one: View, other: View): string | undefined {
   if (one.storeTime !== other.storeTime) return 'store time';
-  for (const table of tableNames) {
+  for (const table of kindNames) {
     if (one.count(table) !== other.count(table)) return `${one.count(table)} and ${other.count(table)} of ${table}`;
     for (const object of one.list(table)) {
       const id = idOf(object);

@@ -61,7 +61,7 @@ function lacks(view: View, { Status: { Err = '' } }: Task, free: Free): boolean 
     return network === undefined || free(network) <= keptForNodes(view, network);
   if (Err.startsWith('network ')) return network?.Allocated === undefined;
   const [, port = ''] = /^port (\d+)\//.exec(Err) ?? [];
-  return [...view.servicesPublishing(`tcp/${port}`)].length > 0;
+  return [...view.find('service', 'port', `tcp/${port}`)].length > 0;
 }
 
 /** One for each task that has no place yet, and for the next, as far as there are nodes without. */

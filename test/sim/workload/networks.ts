@@ -6,12 +6,13 @@ import {
   type Network,
   type NetworkId,
   newId,
+  portKey,
   type Service,
   type ServiceSpec,
   timestamp,
   VXLAN_OPTION,
 } from '../../../src/model/index.ts';
-import { type Precondition, portKey, type Transaction, type View } from '../../../src/store/index.ts';
+import type { Precondition, Transaction, View } from '../../../src/store/index.ts';
 import type { ScenarioEvent } from '../plan/plan.ts';
 import type { Request } from '../plan/request.ts';
 import { happens, pick } from '../virtual/index.ts';

@@ -1,3 +1,4 @@
+import { kindNames, kinds } from '../../../model/index.ts';
 import { type Filters, labelsMatch } from '../../http/filters.ts';
 import type { ApiEvent } from '../../ports.ts';
 
@@ -6,13 +7,9 @@ const objectKeys = [
   'container',
   'image',
   'volume',
-  'network',
   'daemon',
   'plugin',
-  'node',
-  'service',
-  'secret',
-  'config',
+  ...kindNames.filter((kind) => kinds[kind].events !== undefined),
 ];
 
 /** Whether an event passes `?filters=`. Keys that no event has are ignored, as in Docker. */

@@ -1,12 +1,12 @@
 import { type Instant, Refusal } from '../../../base/index.ts';
 import { networkRemoval, taskInTheWay } from '../../../control/index.ts';
-import { instantOf, type Network, parseDuration } from '../../../model/index.ts';
-import { INGRESS, type Transaction, type View } from '../../../store/index.ts';
+import { INGRESS, instantOf, type Network, parseDuration } from '../../../model/index.ts';
+import type { Transaction, View } from '../../../store/index.ts';
+import type { Exchange } from '../../http/exchange.ts';
 import { allowKeys, type Filters, labelsMatch, parseFilters } from '../../http/filters.ts';
 import { type Answer, empty, json } from '../../http/response.ts';
-import type { Exchange } from '../../http/exchange.ts';
-import { commit, managerOf } from '../manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
+import { commit, managerOf } from '../manager-access.ts';
 import { findNetwork } from './find.ts';
 import { askLocal, findLocal, localPath } from './local.ts';
 
@@ -42,11 +42,11 @@ function removal(view: View, network: Network, now: Instant): Transaction {
 /** Who uses a network, as the refusal of its removal. */
 function userOf(view: View, network: Network): Refusal | undefined {
   if (network.Spec.Ingress === true) {
-    for (const { ServiceID, SpecVersion } of view.templatesUsing(INGRESS))
+    for (const { ServiceID, SpecVersion } of view.find('template', 'network', INGRESS))
       if (view.get('service', ServiceID)?.Internal.SpecVersion === SpecVersion)
         return new Refusal('ingress-in-use', { service: ServiceID });
   }
-  for (const { ID } of view.servicesUsing('network', network.ID))
+  for (const { ID } of view.find('service', 'network', network.ID))
     return new Refusal('network-in-use', { id: network.ID, user: 'service', by: ID });
   const task = taskInTheWay(view, network);
   return task && new Refusal('network-in-use', { id: network.ID, user: 'task', by: task.ID });

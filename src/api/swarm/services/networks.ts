@@ -4,6 +4,7 @@ import {
   isPredefinedNetwork,
   type Network,
   type PortConfig,
+  portKey,
   predefinedNetworks,
   type Service,
   type ServiceId,
@@ -11,7 +12,7 @@ import {
   taskNetworks,
   usesIngress,
 } from '../../../model/index.ts';
-import { type Precondition, portKey, type View } from '../../../store/index.ts';
+import type { Precondition, View } from '../../../store/index.ts';
 import { findNetwork, ingressNetwork } from '../networks/find.ts';
 
 /** Networks of one machine that people name by mistake. */
@@ -65,7 +66,7 @@ export function checkPorts(view: View, spec: ServiceSpec, own?: ServiceId): void
   checkReachable(view, spec);
   const holders = new Map<ServiceId, Service>();
   for (const port of fixedPorts(spec))
-    for (const service of view.servicesPublishing(portKey(port))) holders.set(service.ID, service);
+    for (const service of view.find('service', 'port', portKey(port))) holders.set(service.ID, service);
   if (own !== undefined) holders.delete(own);
   checkPortConflicts(spec, holders.values());
   if (usesIngress(spec) && ingressNetwork(view) === undefined) throw new Refusal('ingress-missing');

@@ -6,6 +6,7 @@ import {
   compareStates,
   DEFAULT_DATA_PATH_PORT,
   hasOwnNameServer,
+  INGRESS,
   isClusterWide,
   isEncrypted,
   isPredefinedNetwork,
@@ -28,7 +29,7 @@ import {
   type TaskId,
   taskNetworks,
 } from '../../../model/index.ts';
-import { INGRESS, type View } from '../../../store/index.ts';
+import type { View } from '../../../store/index.ts';
 
 /** Of a container's id, as it is in its hostname. */
 const CONTAINER_ID_LENGTH = 12;
@@ -147,7 +148,7 @@ export function toldNetworks(view: View, node: Node | undefined): readonly Netwo
 
 /** Whether any service publishes a port on all nodes, or did and has tasks left. */
 export function hasPublishedPorts(view: View): boolean {
-  for (const _template of view.templatesUsing(INGRESS)) return true;
+  for (const _template of view.find('template', 'network', INGRESS)) return true;
   return false;
 }
 
@@ -175,7 +176,7 @@ export function* factsOfUsers(view: View, network: Network): Iterable<NetworkFac
   const isOwn = ({ Network }: NetworkFact) => Network === network.ID;
   const ingress = network.Spec.Ingress === true ? network.ID : undefined;
   const services = new Set<ServiceId>();
-  for (const { ServiceID } of view.templatesUsing(ingress === undefined ? network.ID : INGRESS))
+  for (const { ServiceID } of view.find('template', 'network', ingress === undefined ? network.ID : INGRESS))
     services.add(ServiceID);
   for (const id of services) {
     const service = view.get('service', id);

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Service, ServiceSpec } from '../../model/index.ts';
-import { INGRESS, type Precondition } from '../index.ts';
+import { INGRESS } from '../../model/index.ts';
+import type { Precondition } from '../index.ts';
 import { cluster, put, serviceObject, write } from '../testing.ts';
 
 const ports = (...numbers: ReadonlyArray<readonly [number, ('ingress' | 'host')?]>): Partial<ServiceSpec> => ({
@@ -11,7 +12,7 @@ const ports = (...numbers: ReadonlyArray<readonly [number, ('ingress' | 'host')?
 
 test('ports are found by what services ask for and by what they were given', () => {
   const store = cluster({ services: [{ spec: ports([80], [0]) }, { spec: ports([80, 'host'], [81, 'host']) }] });
-  const found = (key: string) => [...store.servicesPublishing(key)].map(({ ID }) => ID);
+  const found = (key: string) => [...store.find('service', 'port', key)].map(({ ID }) => ID);
   expect([found('tcp/80'), found('tcp/81'), found('udp/80'), found('tcp/0')]).toEqual([
     ['service1', 'service2'],
     ['service2'],
@@ -72,7 +73,7 @@ test('templates are found by the networks that their tasks join', () => {
   const store = cluster({
     services: [{ spec: { TaskTemplate } }, { spec: ports([80]) }, { spec: ports([80, 'host']) }],
   });
-  const found = (network: string) => [...store.templatesUsing(network)].map(({ ServiceID }) => ServiceID);
+  const found = (network: string) => [...store.find('template', 'network', network)].map(({ ServiceID }) => ServiceID);
   expect([found('net1'), found(INGRESS), found('net2')]).toEqual([['service1'], ['service2'], []]);
   write(store, [{ kind: 'remove', table: 'service', id: 'service1' }]);
   expect(found('net1')).toEqual([]);

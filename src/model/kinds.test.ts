@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
+import { presentSwarm } from './cluster/kind.ts';
 import {
   type Cluster,
   type ClusterId,
@@ -71,12 +72,12 @@ const template: TaskTemplate = {
 
 describe('what Docker showed is what we show', () => {
   test('of a swarm', () => {
-    expect(text(present('swarm', cluster, 41))).toBe(text(recorded('/swarm')));
+    expect(text(presentSwarm(cluster, 41))).toBe(text(recorded('/swarm')));
     expect(text(present('cluster', cluster, 41))).not.toMatch(/token|private/);
   });
 
   test('of a swarm whose settings were replaced by nothing', () => {
-    const { Spec } = present('swarm', { ...cluster, Spec: canonicalSwarmSpec({}) }, 41);
+    const { Spec } = presentSwarm({ ...cluster, Spec: canonicalSwarmSpec({}) }, 41);
     expect(text(Spec)).toBe(
       '{"Name":"default","Labels":{},"Orchestration":{"TaskHistoryRetentionLimit":0},"Raft":{"KeepOldSnapshots":0,' +
         '"ElectionTick":0,"HeartbeatTick":0},"Dispatcher":{},"CAConfig":{},"TaskDefaults":{},"EncryptionConfig":{"AutoLockManagers":false}}',
@@ -130,9 +131,9 @@ describe('what Docker showed is what we show', () => {
       Spec: { ...template.Spec, RestartPolicy: { Condition: 'none', MaxAttempts: 0 } as const },
     };
     const [expected] = recorded('/tasks?filters={"service":["fails"]}') as readonly unknown[];
-    expect(text(present('task', task, 41, restart))).toBe(text(expected));
-    expect(present('task', task, 42, template)).toHaveProperty('Volumes', null);
-    expect(text(present('task', task, 42, template))).not.toContain('private');
+    expect(text(present('task', task, 41, { template: restart }))).toBe(text(expected));
+    expect(present('task', task, 42, { template })).toHaveProperty('Volumes', null);
+    expect(text(present('task', task, 42, { template }))).not.toContain('private');
   });
 
   test('of a secret, whose data stays here', () => {
@@ -190,11 +191,11 @@ describe('what Docker showed is what we show', () => {
       NetworksAttachments: [{ Network: network.ID, Addresses: ['10.0.1.3/24'] }],
       Internal: { Revision: 1, SpecVersion: 1, AppliedAt: 0 },
     };
-    expect(present('task', task, 51, template, () => network)).toMatchObject({
+    expect(present('task', task, 51, { template, networkOf: () => network })).toMatchObject({
       NetworksAttachments: [{ Network: { ID: network.ID, Spec: { Name: 'ova' } }, Addresses: ['10.0.1.3/24'] }],
     });
-    expect(text(present('task', task, 51, template, () => network))).not.toContain('private');
-    expect(present('task', task, 51, template)).toMatchObject({
+    expect(text(present('task', task, 51, { template, networkOf: () => network }))).not.toContain('private');
+    expect(present('task', task, 51, { template })).toMatchObject({
       NetworksAttachments: [{ Network: { ID: network.ID, CreatedAt: zeroTimestamp, UpdatedAt: zeroTimestamp } }],
     });
   });

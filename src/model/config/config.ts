@@ -1,0 +1,51 @@
+import type { Static } from 'typebox';
+import { Refusal } from '../../base/index.ts';
+import type { ConfigId } from '../ids.ts';
+import { show } from '../json/api-form.ts';
+import { canonical } from '../json/canonical.ts';
+import { always, bytes, map, since, string, struct } from '../json/schema.ts';
+import type { Kind } from '../kind.ts';
+import { type InternalMeta, type Meta, metaFields } from '../meta.ts';
+import { checkSecretName } from '../names.ts';
+import { checkTemplating, driverSchema, isWithin } from '../secret/payload.ts';
+
+/** Swarm's limit, exclusive. */
+const CONFIG_LIMIT_BYTES = 1000 * 1024;
+
+export const configSpecSchema = struct('ConfigSpec', {
+  Name: string(),
+  Labels: always(map(string())),
+  Data: bytes(),
+  Templating: since(37, driverSchema),
+});
+export type ConfigSpec = Static<typeof configSpecSchema>;
+
+export interface Config extends Meta {
+  readonly ID: ConfigId;
+  readonly Spec: ConfigSpec;
+  readonly Internal: InternalMeta;
+}
+
+const configApiSchema = struct('Config', { ...metaFields, Spec: always(configSpecSchema) });
+
+export const configKind: Kind<Config> = {
+  nameOf: (config) => config.Spec.Name,
+  lookupIgnoresCase: true,
+  indexes: {},
+  present: (config, apiMinor) => show(configApiSchema, config, apiMinor),
+  events: {},
+  countInMetrics: true,
+};
+
+export function canonicalConfigSpec(spec: ConfigSpec, apiMinor?: number): ConfigSpec {
+  return canonical(configSpecSchema, spec, apiMinor);
+}
+
+/** A new config's spec as it is stored. */
+export function acceptConfigSpec(sent: ConfigSpec, apiMinor?: number): ConfigSpec {
+  const spec = canonicalConfigSpec(sent, apiMinor);
+  checkSecretName(spec.Name);
+  if (!isWithin(spec.Data, CONFIG_LIMIT_BYTES)) throw new Refusal('config-data-size');
+  checkTemplating(spec);
+  return spec;
+}

@@ -1,0 +1,39 @@
+import type { Shown } from '../json/api-form.ts';
+import type { Kind } from '../kind.ts';
+import type { Network } from './network.ts';
+
+export const networkKind: Kind<Network> = {
+  nameOf: (network) => network.Spec.Name,
+  indexes: {},
+  present: presentNetwork,
+  // Allocation does not change the version, but `docker network inspect` shows the subnets from then on.
+  events: { isPublished: (before, after) => before.Allocated === undefined && after.Allocated !== undefined },
+  countInMetrics: true,
+};
+
+/** API version whose networks say whether they have IPv4. */
+const IPV4_FLAG_MINOR = 48;
+
+/** A swarm network as a manager shows it. Until it is allocated it has neither driver nor addresses. */
+function presentNetwork(network: Network, apiMinor: number): Shown {
+  const { Spec, Allocated } = network;
+  const ipam = Allocated?.IPAM;
+  return {
+    Name: Spec.Name ?? '',
+    Id: network.ID,
+    Created: network.CreatedAt,
+    Scope: 'swarm',
+    Driver: Allocated === undefined ? '' : (Spec.Driver ?? ''),
+    ...(apiMinor >= IPV4_FLAG_MINOR && { EnableIPv4: Spec.EnableIPv4 ?? true }),
+    EnableIPv6: Spec.EnableIPv6 ?? false,
+    IPAM: { Driver: ipam?.Driver ?? '', Options: ipam?.Options ?? null, Config: ipam?.Config ?? null },
+    Internal: Spec.Internal ?? false,
+    Attachable: Spec.Attachable ?? false,
+    Ingress: Spec.Ingress ?? false,
+    ConfigFrom: { Network: Spec.ConfigFrom?.Network ?? '' },
+    ConfigOnly: false,
+    Containers: {},
+    Options: Allocated?.Options ?? null,
+    Labels: Spec.Labels ?? null,
+  };
+}

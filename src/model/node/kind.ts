@@ -1,0 +1,32 @@
+import { show } from '../json/api-form.ts';
+import { always, bool, string, struct } from '../json/schema.ts';
+import { changedAttribute, type Kind } from '../kind.ts';
+import { metaFields } from '../meta.ts';
+import { type Node, nodeDescriptionSchema, nodeSpecSchema } from './node.ts';
+
+export const nodeKind: Kind<Node> = {
+  nameOf: (node) => node.Description?.Hostname,
+  indexes: {},
+  present: (node, apiMinor) => show(nodeApiSchema, node, apiMinor),
+  events: {
+    attributes: (before, after) => ({
+      ...changedAttribute('availability', before.Spec.Availability, after.Spec.Availability),
+      ...changedAttribute('role', before.Spec.Role, after.Spec.Role),
+      ...changedAttribute('state', before.Status.State, after.Status.State),
+      ...changedAttribute('leader', leaderAttribute(before), leaderAttribute(after)),
+      ...changedAttribute('reachability', before.ManagerStatus?.Reachability, after.ManagerStatus?.Reachability),
+    }),
+  },
+};
+
+function leaderAttribute({ ManagerStatus }: Node): string | undefined {
+  return ManagerStatus === undefined ? undefined : String(ManagerStatus.Leader === true);
+}
+
+const nodeApiSchema = struct('Node', {
+  ...metaFields,
+  Spec: always(nodeSpecSchema),
+  Description: always(nodeDescriptionSchema),
+  Status: always(struct('NodeStatus', { State: string(), Message: string(), Addr: string() })),
+  ManagerStatus: struct('ManagerStatus', { Leader: bool(), Reachability: string(), Addr: string() }),
+});

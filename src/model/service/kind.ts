@@ -1,0 +1,80 @@
+import { show } from '../json/api-form.ts';
+import { always, list, string, struct, time } from '../json/schema.ts';
+import { changedAttribute, distinctKeys, type Kind } from '../kind.ts';
+import { metaFields, versionSchema } from '../meta.ts';
+import { taskNetworks } from './policies.ts';
+import { fixedPorts, portKey } from './ports.ts';
+import type { Service } from './service.ts';
+import {
+  endpointSpecSchema,
+  type PortConfig,
+  portConfigSchema,
+  type ServiceSpec,
+  serviceSpecSchema,
+  type TaskSpec,
+} from './service-spec.ts';
+
+export const serviceKind: Kind<Service, 'secret' | 'config' | 'network' | 'port' | 'ingressPort'> = {
+  nameOf: (service) => service.Spec.Name,
+  indexes: {
+    // The IDs of the objects that the current spec references.
+    secret: (service) => distinctKeys(containerOf(service)?.Secrets?.map(({ SecretID }) => SecretID)),
+    config: (service) => {
+      const { Configs = [], Privileges } = containerOf(service) ?? {};
+      return distinctKeys([...Configs.map(({ ConfigID }) => ConfigID), Privileges?.CredentialSpec?.Config]);
+    },
+    network: (service) => distinctKeys(taskNetworks(service.Spec).map(({ Target }) => Target)),
+    // Requested and allocated ports by `portKey`: in any publish mode, and in ingress mode only.
+    port: (service) => distinctKeys(publishedPorts(service).map(portKey)),
+    ingressPort: (service) => distinctKeys(publishedPorts(service).filter(isIngress).map(portKey)),
+  },
+  present: (service, apiMinor) => {
+    const Spec = serviceSpecView(service.Spec);
+    const PreviousSpec = service.PreviousSpec && serviceSpecView(service.PreviousSpec);
+    return show(serviceApiSchema, { ...service, Spec, PreviousSpec }, apiMinor);
+  },
+  events: {
+    attributes: (before, after) => ({
+      ...changedAttribute('image', containerOf(before)?.Image, containerOf(after)?.Image),
+      ...changedAttribute('replicas', replicasOf(before), replicasOf(after)),
+      // A new spec clears the update status. Swarm does not report that as a state change.
+      ...(after.UpdateStatus && changedAttribute('updatestate', before.UpdateStatus?.State, after.UpdateStatus.State)),
+    }),
+  },
+  countInMetrics: true,
+};
+
+const containerOf = (service: Service) => service.Spec.TaskTemplate?.ContainerSpec;
+const replicasOf = (service: Service) => service.Spec.Mode?.Replicated?.Replicas?.toString();
+const isIngress = (port: PortConfig) => port.PublishMode !== 'host';
+
+function publishedPorts({ Spec, Endpoint }: Service): readonly PortConfig[] {
+  return [...fixedPorts(Spec.EndpointSpec?.Ports), ...fixedPorts(Endpoint?.Ports)];
+}
+
+const serviceApiSchema = struct('Service', {
+  ...metaFields,
+  Spec: always(serviceSpecSchema),
+  PreviousSpec: serviceSpecSchema,
+  Endpoint: always(
+    struct('Endpoint', {
+      Spec: always(endpointSpecSchema),
+      Ports: list(portConfigSchema),
+      VirtualIPs: list(struct('EndpointVirtualIP', { NetworkID: string(), Addr: string() })),
+    }),
+  ),
+  UpdateStatus: struct('UpdateStatus', { State: string(), StartedAt: time(), CompletedAt: time(), Message: string() }),
+  JobStatus: struct('JobStatus', { JobIteration: always(versionSchema), LastExecution: time() }),
+});
+
+/** A service's spec with what Swarm's conversion always fills in. */
+function serviceSpecView(spec: ServiceSpec): ServiceSpec {
+  const task = spec.TaskTemplate ?? {};
+  return { ...spec, TaskTemplate: { ...taskSpecView(task), Runtime: task.Runtime ?? 'container' } };
+}
+
+/** Adds the defaults that Swarm fills in when it converts a task spec. */
+export function taskSpecView(task: TaskSpec): TaskSpec {
+  const { ContainerSpec } = task;
+  return ContainerSpec === undefined ? task : { ...task, ContainerSpec: { Isolation: 'default', ...ContainerSpec } };
+}

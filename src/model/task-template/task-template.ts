@@ -1,0 +1,36 @@
+import type { ServiceId } from '../ids.ts';
+import { distinctKeys, type Kind } from '../kind.ts';
+import type { InternalMeta } from '../meta.ts';
+import { usesIngress } from '../network/rules.ts';
+import type { PullCredentials } from '../service/service.ts';
+import type { EndpointSpec, TaskSpec } from '../service/service-spec.ts';
+
+/**
+ * What all tasks of one spec version of a service share: immutable, kept while the service or a task refers to it.
+ * Key in the store: `templateKey(ServiceID, SpecVersion)`.
+ */
+export interface TaskTemplate {
+  readonly ServiceID: ServiceId;
+  readonly SpecVersion: number;
+  /** The service's name and labels then, for container labels and names. */
+  readonly ServiceName: string;
+  readonly ServiceLabels?: Readonly<Record<string, string>>;
+  readonly Spec: TaskSpec;
+  readonly EndpointSpec?: EndpointSpec;
+  readonly Credentials?: PullCredentials;
+  readonly Internal: InternalMeta;
+}
+
+/** The key of the ingress network in the `network` index. Templates do not reference that network by ID. */
+export const INGRESS = 'ingress';
+
+export const taskTemplateKind: Kind<TaskTemplate, 'network'> = {
+  indexes: {
+    // The networks that the template's tasks join.
+    network: (template) =>
+      distinctKeys([
+        ...(template.Spec.Networks ?? []).map(({ Target }) => Target),
+        usesIngress(template) ? INGRESS : undefined,
+      ]),
+  },
+};

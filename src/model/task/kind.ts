@@ -1,0 +1,114 @@
+import { Type } from 'typebox';
+import type { NetworkId } from '../ids.ts';
+import { show } from '../json/api-form.ts';
+import { always, bool, int, list, map, since, string, struct, time } from '../json/schema.ts';
+import type { Kind } from '../kind.ts';
+import { metaFields, versionSchema } from '../meta.ts';
+import type { Network } from '../network/network.ts';
+import { genericResourceSchema } from '../service/container-spec.ts';
+import { taskSpecView } from '../service/kind.ts';
+import { portConfigSchema, type TaskSpec, taskSpecSchema } from '../service/service-spec.ts';
+import { NO_SERVICE, type Task, type TaskAttachment } from './task.ts';
+
+/** Tasks are also indexed by service, slot and node. Those indexes are hot paths and have their own structure, the store's `TaskIndex`. */
+export const taskKind: Kind<Task, 'startAfter'> = {
+  indexes: { startAfter: (task) => task.Internal.StartAfter },
+  requiredFields: Type.Union([
+    Type.Object({ ServiceID: Type.String({ minLength: 1 }), Slot: Type.Number() }),
+    Type.Object({
+      ServiceID: Type.Literal(NO_SERVICE),
+      Slot: Type.Number(),
+      Internal: Type.Object({ Attachment: Type.Object({}) }),
+    }),
+  ]),
+  present: (task, apiMinor, { template, networkOf }) => {
+    const NetworksAttachments = task.NetworksAttachments?.map(({ Network, Addresses }) => ({
+      Network: attachedNetwork(Network, networkOf?.(Network)),
+      Addresses,
+    }));
+    const { Attachment } = task.Internal;
+    const Spec = Attachment === undefined ? taskSpecView(template?.Spec ?? {}) : attachmentSpec(Attachment);
+    return show(taskApiSchema, { ...task, Spec, NetworksAttachments }, apiMinor);
+  },
+};
+
+/** A network as tasks show it, which is not how it shows itself. */
+const attachedNetworkApiSchema = struct('Network', {
+  ...metaFields,
+  Spec: always(
+    struct('NetworkSpec', {
+      Name: string(),
+      Labels: always(map(string())),
+      DriverConfiguration: struct('Driver', { Name: string(), Options: map(string()) }),
+      IPv6Enabled: bool(),
+      Internal: bool(),
+      Attachable: bool(),
+      Ingress: bool(),
+      Scope: string(),
+    }),
+  ),
+  DriverState: always(struct('Driver', { Name: string(), Options: map(string()) })),
+  IPAMOptions: struct('IPAMOptions', {
+    Driver: always(struct('Driver', { Name: string(), Options: map(string()) })),
+    Configs: list(struct('IPAMConfig', { Subnet: string(), Range: string(), Gateway: string() })),
+  }),
+});
+
+const taskApiSchema = struct('Task', {
+  ...metaFields,
+  Name: string(),
+  Labels: always(map(string())),
+  Spec: always(taskSpecSchema),
+  ServiceID: string(),
+  Slot: int(),
+  NodeID: string(),
+  Status: always(
+    struct('TaskStatus', {
+      Timestamp: always(time()),
+      State: string(),
+      Message: string(),
+      Err: string(),
+      ContainerStatus: struct('ContainerStatus', {
+        ContainerID: always(string()),
+        PID: always(int()),
+        ExitCode: always(int()),
+      }),
+      PortStatus: always(struct('PortStatus', { Ports: list(portConfigSchema) })),
+    }),
+  ),
+  DesiredState: string(),
+  NetworksAttachments: list(
+    struct('NetworkAttachment', { Network: always(attachedNetworkApiSchema), Addresses: list(string()) }),
+  ),
+  GenericResources: list(genericResourceSchema),
+  JobIteration: versionSchema,
+  Volumes: since(42, always(list(string()))),
+});
+
+/** A network that is gone is known by its id alone. */
+function attachedNetwork(ID: NetworkId, network: Network | undefined) {
+  if (network === undefined) return { ID };
+  const { Spec, Allocated } = network;
+  const Name = Spec.Driver ?? '';
+  const Configs = (Allocated?.IPAM.Config ?? []).map(({ Subnet = '', IPRange: Range = '', Gateway = '' }) => ({
+    Subnet,
+    Range,
+    Gateway,
+  }));
+  return {
+    ...network,
+    Spec: {
+      ...Spec,
+      DriverConfiguration: { Name, ...(Spec.Options && { Options: Spec.Options }) },
+      IPv6Enabled: Spec.EnableIPv6 ?? false,
+      Scope: 'swarm',
+    },
+    DriverState: { Name, ...(Allocated?.Options && { Options: Allocated.Options }) },
+    IPAMOptions: { Driver: { Name: Allocated?.IPAM.Driver ?? '' }, Configs },
+  };
+}
+
+/** As Swarm has it for a container that was started by hand. */
+function attachmentSpec({ ContainerID, Network }: TaskAttachment): TaskSpec {
+  return { NetworkAttachmentSpec: { ContainerID }, Networks: [{ Target: Network }], Runtime: 'attachment' };
+}
