@@ -1,6 +1,6 @@
-import { Unavailable } from '../../src/base/index.ts';
 import type { Manager } from '../../src/manager/index.ts';
 import type { Config, ConfigId } from '../../src/model/index.ts';
+import { replicationError } from '../../src/replication/index.ts';
 import { beginManager, type ManagerStart } from '../managers/manager.ts';
 import { servePuts } from './put-server.ts';
 
@@ -23,7 +23,7 @@ async function putConfig(manager: Manager, key: string, value: Buffer): Promise<
     preconditions: [],
     changes: [{ kind: 'put', table: 'config', object, newVersion: true }],
   }));
-  if (!applied) throw new Unavailable('outcome-unknown');
+  if (!applied) throw replicationError('outcome-unknown');
 }
 
 // Whoever started it may end without a word.

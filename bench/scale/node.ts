@@ -1,8 +1,7 @@
 // A swarm of one node on the simulated engine, in a process of its own: what its event loop shows is the daemon's share.
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { noNetwork } from '../../src/agent/index.ts';
-import { createApi } from '../../src/api/index.ts';
-import { Refusal } from '../../src/base/index.ts';
+import { apiError, createApi } from '../../src/api/index.ts';
 import { parseConfiguration } from '../../src/daemon/configuration.ts';
 import { createLog } from '../../src/daemon/log.ts';
 import { Measures } from '../../src/daemon/metrics/measures.ts';
@@ -20,7 +19,7 @@ const log = createLog('error');
 const times = { find: 0, pull: 1, create: 0, start: 0, stop: 0, remove: 0, inspect: 0, list: 0 };
 const engine = new SimulatedEngine({ clock, times, startParallelism: 16, behave: () => ({ stopMs: 0 }) });
 engine.addImage('busybox:latest');
-const refuse = () => Promise.reject(new Refusal('page-not-found'));
+const refuse = () => Promise.reject(apiError('page-not-found'));
 const node: NodeEngine = {
   engine,
   archives: engine,

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { Refusal } from '../base/index.ts';
+import { RucheError } from '../base/index.ts';
+import { engineError } from '../engine/index.ts';
 import type { NetworkId, TaskId } from '../model/index.ts';
 import { AgentWorld, complete, increment, task, template, worldWith } from './agent-world.ts';
 import { noNetwork } from './dependencies.ts';
@@ -132,7 +133,7 @@ describe('ends of the process', () => {
     bytes[50] = (bytes[50] ?? 0) ^ 1;
     await world.state.replace([bytes]);
     await world.crash();
-    await expect(world.agent.start()).rejects.toBeInstanceOf(Refusal);
+    await expect(world.agent.start()).rejects.toBeInstanceOf(RucheError);
   });
 });
 
@@ -237,8 +238,8 @@ describe('the engine', () => {
     'inspect',
   ] as const)('an outage in the middle of %s loses nothing', async (operation) => {
     const world = await worldWith(['t1']);
-    world.engine.failNext(operation, new Refusal('container-name-taken', { name: 'x' }));
-    world.engine.failNext(operation, new Refusal('container-name-taken', { name: 'x' }));
+    world.engine.failNext(operation, engineError('container-name-taken', { name: 'x' }));
+    world.engine.failNext(operation, engineError('container-name-taken', { name: 'x' }));
     await world.pass(60);
     world.engine.setAvailability('down');
     await world.pass(3000);

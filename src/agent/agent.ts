@@ -1,4 +1,4 @@
-import { type Clock, messageOf, type Random, Unavailable } from '../base/index.ts';
+import { type Clock, messageOf, type Random } from '../base/index.ts';
 import type { ContainerInspect, ContainerLogOptions, ContainerLogRecord, Engine } from '../engine/index.ts';
 import {
   NODE_ID_LABEL,
@@ -12,6 +12,7 @@ import type { RemoteManager, Transport } from '../rpc/index.ts';
 import { EngineFollower } from './container/engine-watcher.ts';
 import { withDeadline } from './deadline.ts';
 import { type AgentLog, type AgentNetwork, type AgentStateStorage, noNetwork, type TaskFiles } from './dependencies.ts';
+import { agentError } from './errors.ts';
 import { type FetchImage, ImageShelf } from './images/image-puller.ts';
 import { taskLogs } from './logs/task-logs.ts';
 import { HeldPayloads } from './session/payload-cache.ts';
@@ -166,8 +167,8 @@ class NodeAgent implements Agent {
   }
 
   async stop(): Promise<void> {
-    this.#sessionsOver.abort(new Unavailable('agent-stopped'));
-    this.#stopping.abort(new Unavailable('agent-stopped'));
+    this.#sessionsOver.abort(agentError('agent-stopped'));
+    this.#stopping.abort(agentError('agent-stopped'));
     this.#worker.stop();
     await Promise.all([...this.#running, this.#sessions, this.#images.close()]);
     this.#options.network?.dataPlane?.close();
@@ -177,7 +178,7 @@ class NodeAgent implements Agent {
   async leave(): Promise<void> {
     const { clock, log } = this.#options;
     this.#isLeaving = true;
-    this.#sessionsOver.abort(new Unavailable('agent-stopped'));
+    this.#sessionsOver.abort(agentError('agent-stopped'));
     await this.#sessions;
     const limit = { what: 'stopping all tasks', timeoutMs: LEAVE_TIMEOUT_MS, signal: this.#stopping.signal };
     try {

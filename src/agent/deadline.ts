@@ -1,4 +1,5 @@
-import { type Clock, Unavailable } from '../base/index.ts';
+import { baseError, type Clock, type RucheError } from '../base/index.ts';
+import { agentError } from './errors.ts';
 
 /** Pauses between tries, ms: doubles plus the first, chosen at random below it by the caller (reference 8.1). */
 export function nextBackoffMs(backoffMs: number, firstMs: number, longestMs: number): number {
@@ -6,7 +7,7 @@ export function nextBackoffMs(backoffMs: number, firstMs: number, longestMs: num
 }
 
 /**
- * Runs `work` and ends with it, or with `Unavailable('deadline-passed')` after `timeoutMs`, or with `step-cancelled` when `signal`
+ * Runs `work` and ends with it, or with `deadline-passed` after `timeoutMs`, or with `step-cancelled` when `signal`
  * aborts; in the last two cases `work` is told by its signal and not waited for.
  */
 export function withDeadline<T>(
@@ -17,13 +18,13 @@ export function withDeadline<T>(
   const { what, timeoutMs, signal } = limit;
   const inner = new AbortController();
   return new Promise<T>((resolve, reject) => {
-    const cancelTimer = clock.after(timeoutMs, () => giveUp(new Unavailable('deadline-passed', { what, timeoutMs })));
-    const onAbort = () => giveUp(new Unavailable('step-cancelled', { what, cause: signal.reason }));
+    const cancelTimer = clock.after(timeoutMs, () => giveUp(baseError('deadline-passed', { what, timeoutMs })));
+    const onAbort = () => giveUp(agentError('step-cancelled', { what, cause: signal.reason }));
     const settle = () => {
       cancelTimer();
       signal.removeEventListener('abort', onAbort);
     };
-    const giveUp = (error: Unavailable) => {
+    const giveUp = (error: RucheError) => {
       settle();
       reject(error);
       inner.abort(error);

@@ -122,7 +122,7 @@ export interface TaskFile {
 export interface TaskFiles {
   /** On the node, of the file at this place in the task's list. */
   pathOf(taskId: TaskId, place: number): string;
-  /** In place of what the task had. Rejects with a `Refusal`, and leaves none of them then. */
+  /** In place of what the task had. Rejects with a `RucheError`, and leaves none of them then. */
   write(taskId: TaskId, files: readonly TaskFile[]): Promise<void>;
   /** Whether they were all written, and not emptied since. */
   isWhole(taskId: TaskId): Promise<boolean>;

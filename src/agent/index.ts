@@ -22,5 +22,6 @@ export {
   type TaskFiles,
   type TaskNetwork,
 } from './dependencies.ts';
+export { agentError } from './errors.ts';
 export type { ToldOfCluster } from './session/session.ts';
 export { fileStateStorage, memoryStateStorage } from './state/storage.ts';

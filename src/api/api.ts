@@ -1,23 +1,23 @@
 import type { Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { EventJournal } from './swarm/events/journal.ts';
 import { type ApiListener, bind, secureListener } from './http/listeners.ts';
 import { standardHeaders } from './http/response-writer.ts';
 import { Router } from './http/router.ts';
 import { createHttpServer } from './http/server.ts';
-import { networkRoutes } from './swarm/networks/routes.ts';
 import type { ApiPorts } from './ports.ts';
 import { backupRoutes } from './swarm/backup.ts';
+import { swarmRoutes } from './swarm/cluster/routes.ts';
+import { EventJournal } from './swarm/events/journal.ts';
 import { eventRoutes } from './swarm/events/routes.ts';
-import { infoRoutes } from './swarm/system.ts';
 import { logRoutes } from './swarm/logs/routes.ts';
+import { networkRoutes } from './swarm/networks/routes.ts';
 import { nodeRoutes } from './swarm/nodes.ts';
 import { pingRoutes } from './swarm/ping.ts';
 import { placementRoutes } from './swarm/placement.ts';
 import { pluginRoutes } from './swarm/plugins.ts';
-import { serviceRoutes } from './swarm/services/routes.ts';
 import { storedDataRoutes } from './swarm/secrets-and-configs.ts';
-import { swarmRoutes } from './swarm/cluster/routes.ts';
+import { serviceRoutes } from './swarm/services/routes.ts';
+import { infoRoutes } from './swarm/system.ts';
 import { taskRoutes } from './swarm/tasks.ts';
 import { unbuiltRoutes } from './swarm/unsupported.ts';
 import { versionRoutes } from './swarm/version.ts';
@@ -28,7 +28,7 @@ const STOP_GRACE_MS = 5_000;
 /** The Docker Engine API of this node. */
 export interface Api {
   /**
-   * Serves on one more listener. Resolves with the address in the form of DOCKER_HOST once it is bound; rejects with a `Refusal`
+   * Serves on one more listener. Resolves with the address in the form of DOCKER_HOST once it is bound; rejects with a `RucheError`
    * for a listener that would not be safe or whose socket is taken.
    */
   listen(listener: ApiListener): Promise<string>;

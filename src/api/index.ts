@@ -6,6 +6,7 @@
  * - What exists in Docker but is not built is refused 501 by name, never ignored.
  */
 export { type Api, createApi } from './api.ts';
+export { apiError } from './errors.ts';
 export { type ApiListener, refuseUnusable, secureListener } from './http/listeners.ts';
 export { MAX_API_MINOR, MAX_API_VERSION, MIN_API_MINOR, MIN_API_VERSION } from './http/path.ts';
 export { frame, streamContentType } from './http/raw-stream.ts';

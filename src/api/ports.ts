@@ -22,7 +22,7 @@ export interface ManagerPort {
   readBarrier(signal: AbortSignal): Promise<void>;
   /**
    * Calls `build` with the current view and store time, proposes what it returns and resolves when that is applied or refused by a precondition.
-   * What `build` throws comes out unchanged. Rejects with `Unavailable` when there is no leader or the outcome is unknown.
+   * What `build` throws comes out unchanged. Rejects with a retryable `RucheError` when there is no leader or the outcome is unknown.
    */
   update(build: (view: View, now: Instant) => Transaction, signal: AbortSignal): Promise<Outcome>;
   /** Every commit from now on, in log order, within the turn that applied it. The listener must not throw and must not block. */

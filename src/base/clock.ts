@@ -1,4 +1,4 @@
-import { assert } from './errors/index.ts';
+import { assert } from './errors.ts';
 
 /** Milliseconds. On a shell's clock since the Unix epoch; in the store, store time (see the store's doc). Never compared across machines. */
 export type Instant = number;

@@ -9,20 +9,23 @@ export { type Cancel, type Clock, type Instant, ManualClock, type Stopwatch } fr
 export {
   AssertionFailed,
   assert,
+  baseError,
+  type CodeOf,
+  defineErrors,
+  deserializeError,
   type ErrorCode,
-  type ErrorEntry,
-  type ErrorFacts,
+  type ErrorCodes,
   type ErrorKind,
-  errorRegistry,
+  errorFromWire,
+  errorToWire,
+  invalidArgument,
+  isRetryable,
   messageOf,
-  Refusal,
-  type RpcCode,
-  receivedError,
-  type SentError,
-  sentError,
-  Unavailable,
+  RucheError,
+  type SerializedError,
+  serializeError,
   unreachable,
-} from './errors/index.ts';
+} from './errors.ts';
 export { IdMap } from './id-map.ts';
 export { alone, type Line } from './line.ts';
 export { type Random, SeededRandom } from './random.ts';

@@ -1,5 +1,6 @@
 import { createCipheriv, createDecipheriv, scrypt } from 'node:crypto';
-import { type Random, Refusal } from '../base/index.ts';
+import type { Random, RucheError } from '../base/index.ts';
+import { caError } from './errors.ts';
 
 // backup: header, JSON in one line | frame … | frame of nothing: the end
 // header: {"ruche":"backup","version":1,"clusterId","createdAt","salt":"<base64>"}
@@ -61,10 +62,10 @@ export async function openBackup(
   const source = new ByteSource(bytes);
   const header = await source.takeLine(MAX_HEADER_BYTES);
   const { ruche, version, clusterId, createdAt, salt } = headerFields(header);
-  if (ruche !== 'backup' || typeof version !== 'number') throw new Refusal('backup-unreadable');
-  if (version > VERSION) throw new Refusal('backup-newer', { version, known: VERSION });
+  if (ruche !== 'backup' || typeof version !== 'number') throw caError('backup-unreadable');
+  if (version > VERSION) throw caError('backup-newer', { version, known: VERSION });
   if (typeof clusterId !== 'string' || typeof createdAt !== 'string' || typeof salt !== 'string')
-    throw new Refusal('backup-unreadable');
+    throw caError('backup-unreadable');
   const key = await keyOf(passphrase, Buffer.from(salt, 'base64'));
   return { clusterId, createdAt, chunks: openFrames(source, key, header) };
 }
@@ -86,7 +87,7 @@ async function* openFrames(source: ByteSource, key: Buffer, header: Uint8Array):
       decipher.final();
     } catch {
       // GCM does not tell a wrong key from changed bytes; after the first piece the key is right.
-      throw number === 0 ? new Refusal('backup-key-wrong') : damaged(`piece ${number} was changed`);
+      throw number === 0 ? caError('backup-key-wrong') : damaged(`piece ${number} was changed`);
     }
     if (plain.length === 0) break;
     yield plain;
@@ -127,7 +128,7 @@ class ByteSource {
       line.push(byte);
       if (byte[0] === 0x0a) return Buffer.concat(line);
     }
-    throw new Refusal('backup-unreadable');
+    throw caError('backup-unreadable');
   }
 }
 
@@ -136,7 +137,7 @@ function headerFields(header: Buffer): Readonly<Record<string, unknown>> {
   try {
     value = JSON.parse(header.toString());
   } catch (cause) {
-    throw new Refusal('backup-unreadable', { cause });
+    throw caError('backup-unreadable', { cause });
   }
   return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {}; // each field is looked at
 }
@@ -153,6 +154,6 @@ function nonceOf(number: number): Buffer {
   return nonce;
 }
 
-function damaged(reason: string): Refusal {
-  return new Refusal('backup-damaged', { reason });
+function damaged(reason: string): RucheError {
+  return caError('backup-damaged', { reason });
 }

@@ -9,6 +9,7 @@ export { createRoot, type KeyedCertificate, trustInfo } from './authority.ts';
 export { type BackupFacts, openBackup, sealBackup } from './backup-file.ts';
 export { type CertificateFacts, certificateFacts, validUntil } from './certificate-facts.ts';
 export { type CertificateWish, certificateSeen, certify, listed } from './certify.ts';
+export { caError } from './errors.ts';
 export { GuessLimiter } from './guess-limiter.ts';
 export {
   clientOptions,

@@ -1,7 +1,8 @@
 import { timingSafeEqual } from 'node:crypto';
-import { type Random, Refusal } from '../base/index.ts';
+import type { Random } from '../base/index.ts';
 import type { Cluster, NodeRole } from '../model/index.ts';
 import { rootDigest } from './authority.ts';
+import { caError } from './errors.ts';
 
 // SWMTKN-1-<SHA-256 of the root's PEM, base36, 50 digits>-<16 random bytes, base36, 25 digits>
 const DIGEST_DIGITS = 50;
@@ -19,7 +20,7 @@ export function createJoinToken(rootCertificate: string, random: Random): string
 export function parseJoinToken(token: string): { readonly digest: Uint8Array; readonly secret: string } {
   const match = /^SWMTKN-1-([0-9a-z]{50})-([0-9a-z]{25})$/.exec(token);
   const digest = fromBase36(match?.[1] ?? '', DIGEST_BYTES);
-  if (digest === undefined || match?.[2] === undefined) throw new Refusal('join-token-malformed');
+  if (digest === undefined || match?.[2] === undefined) throw caError('join-token-malformed');
   return { digest, secret: match[2] };
 }
 

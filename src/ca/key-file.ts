@@ -1,8 +1,10 @@
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import { mkdir, open } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { messageOf, Refusal } from '../base/index.ts';
+import { messageOf, type RucheError } from '../base/index.ts';
+import { modelError } from '../model/index.ts';
 import { replaceFile } from '../os/index.ts';
+import { caError } from './errors.ts';
 import { parseUnlockKey } from './unlock-key.ts';
 
 /** What only this node may know. `identity` is absent outside a cluster. */
@@ -61,7 +63,7 @@ export async function readKeyFile(path: string, unlockKey?: string): Promise<Nod
   const { sealed } = fields;
   if (typeof sealed !== 'string')
     return keysOf(path, fields, fields.keys, version === undefined ? undefined : { version });
-  if (unlockKey === undefined) throw new Refusal('swarm-locked');
+  if (unlockKey === undefined) throw modelError('swarm-locked');
   const plain = unseal(sealed, parseUnlockKey(unlockKey), clearPart(fields));
   return keysOf(path, fields, parse(path, plain), { version: version ?? 0, unlockKey });
 }
@@ -167,7 +169,7 @@ function unseal(sealed: string, key: Uint8Array, clear: Uint8Array): string {
     return decipher.update(bytes.subarray(NONCE_BYTES, -TAG_BYTES), undefined, 'utf8') + decipher.final('utf8');
   } catch {
     // GCM does not tell a wrong key from a changed file.
-    throw new Refusal('unlock-key-wrong');
+    throw caError('unlock-key-wrong');
   }
 }
 
@@ -179,6 +181,6 @@ function recordOf(value: unknown): Fields {
   return typeof value === 'object' && value !== null ? (value as Fields) : {}; // an array has none of the fields
 }
 
-function unreadable(file: string, reason: string, cause?: unknown): Refusal {
-  return new Refusal('key-file-unreadable', { file, reason, ...(cause !== undefined && { cause }) });
+function unreadable(file: string, reason: string, cause?: unknown): RucheError {
+  return caError('key-file-unreadable', { file, reason, ...(cause !== undefined && { cause }) });
 }

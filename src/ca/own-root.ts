@@ -1,7 +1,8 @@
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from 'node:crypto';
-import { type Instant, Refusal } from '../base/index.ts';
-import type { SwarmSpec } from '../model/index.ts';
+import type { Instant, RucheError } from '../base/index.ts';
+import { modelError, type SwarmSpec } from '../model/index.ts';
 import type { KeyedCertificate } from './authority.ts';
+import { caError } from './errors.ts';
 import { certificatesIn } from './pem.ts';
 import { curveOf, loadX509 } from './x509.ts';
 
@@ -16,12 +17,12 @@ const SIGNATURE_HASHES: readonly string[] = ['SHA-256', 'SHA-384', 'SHA-512'];
  */
 export async function ownRoot(config: SwarmSpec['CAConfig'], now: Instant): Promise<KeyedCertificate | undefined> {
   const { ExternalCAs = [], SigningCACert = '', SigningCAKey = '' } = config ?? {};
-  if (SigningCAKey !== '' && SigningCACert === '') throw new Refusal('signing-certificate-missing');
-  if (ExternalCAs.length > 0 || (SigningCACert !== '' && SigningCAKey === '')) throw new Refusal('external-ca-refused');
+  if (SigningCAKey !== '' && SigningCACert === '') throw modelError('signing-certificate-missing');
+  if (ExternalCAs.length > 0 || (SigningCACert !== '' && SigningCAKey === '')) throw caError('external-ca-refused');
   if (SigningCACert === '') return undefined;
   const [certificate, ...others] = certificatesIn(SigningCACert);
   if (certificate === undefined) throw refused('there is no certificate in it');
-  if (others.length > 0) throw new Refusal('root-certificates-several');
+  if (others.length > 0) throw caError('root-certificates-several');
   await checkCertificate(certificate, now);
   checkKey(new X509Certificate(certificate), SigningCAKey);
   return { certificate, privateKey: SigningCAKey };
@@ -35,14 +36,14 @@ async function checkCertificate(certificate: string, now: Instant): Promise<void
   const x509 = await loadX509();
   const { signatureAlgorithm, ...root } = pick(new x509.X509Certificate(certificate), x509);
   if (!SIGNATURE_HASHES.includes(signatureAlgorithm)) {
-    throw new Refusal('root-signature-unsupported', { algorithm: signatureAlgorithm });
+    throw caError('root-signature-unsupported', { algorithm: signatureAlgorithm });
   }
   if (!root.mayCertify) throw refused('its key usage does not allow it to sign certificates');
   // The next root could not be signed by it: `docker swarm ca --rotate` would never work.
   if (root.pathLength === 0) throw refused('it allows no intermediate authorities (path length 0)');
   if (read.validFromDate.getTime() > now) throw refused('it is not valid yet');
   if (read.validToDate.getTime() < now) throw refused('it has expired');
-  if (read.validToDate.getTime() < now + MIN_ROOT_VALIDITY_MS) throw new Refusal('root-expires-soon');
+  if (read.validToDate.getTime() < now + MIN_ROOT_VALIDITY_MS) throw caError('root-expires-soon');
 }
 
 function readCertificate(certificate: string): X509Certificate {
@@ -64,15 +65,15 @@ function pick(root: import('@peculiar/x509').X509Certificate, x509: typeof impor
 
 /** What is wrong is told without a word of the key. */
 function checkKey(root: X509Certificate, pem: string): void {
-  if (!isSupported(root.publicKey)) throw new Refusal('root-key-unsupported');
+  if (!isSupported(root.publicKey)) throw caError('root-key-unsupported');
   let key: KeyObject;
   try {
     key = createPrivateKey(pem);
   } catch {
     const reason = pem.includes('ENCRYPTED') ? 'it is encrypted: decrypt it first' : 'it can not be read';
-    throw new Refusal('root-key-malformed', { reason });
+    throw caError('root-key-malformed', { reason });
   }
-  if (!createPublicKey(key).equals(root.publicKey)) throw new Refusal('root-key-mismatch');
+  if (!createPublicKey(key).equals(root.publicKey)) throw caError('root-key-mismatch');
 }
 
 function isSupported(key: KeyObject): boolean {
@@ -80,6 +81,6 @@ function isSupported(key: KeyObject): boolean {
   return curveOf(key) !== undefined;
 }
 
-function refused(reason: string, cause?: unknown): Refusal {
-  return new Refusal('root-certificate-invalid', { reason, ...(cause !== undefined && { cause }) });
+function refused(reason: string, cause?: unknown): RucheError {
+  return caError('root-certificate-invalid', { reason, ...(cause !== undefined && { cause }) });
 }

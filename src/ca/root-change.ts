@@ -1,7 +1,8 @@
 import { X509Certificate } from 'node:crypto';
-import { type Instant, type Random, Refusal } from '../base/index.ts';
+import type { Instant, Random } from '../base/index.ts';
 import type { Cluster, SwarmSpec } from '../model/index.ts';
 import { createRoot, crossSign, type KeyedCertificate, trustInfo } from './authority.ts';
+import { caError } from './errors.ts';
 import { createJoinToken } from './join-token.ts';
 import { ownRoot } from './own-root.ts';
 import { loadX509 } from './x509.ts';
@@ -77,10 +78,10 @@ function giveUp(cluster: Cluster, LastForcedRotation: number): Cluster {
 /** OpenSSL finds an issuer by subject and key identifier: two roots that differ in neither would break each other's certificates. */
 async function requireDistinct(next: KeyedCertificate, current: string): Promise<void> {
   const [newRoot, oldRoot] = [new X509Certificate(next.certificate), new X509Certificate(current)];
-  if (newRoot.publicKey.equals(oldRoot.publicKey)) throw new Refusal('root-key-identical');
+  if (newRoot.publicKey.equals(oldRoot.publicKey)) throw caError('root-key-identical');
   if (newRoot.subject !== oldRoot.subject) return;
   const x509 = await loadX509();
   const isMarked = (root: string) =>
     new x509.X509Certificate(root).getExtension(x509.SubjectKeyIdentifierExtension) !== null;
-  if (!isMarked(next.certificate) || !isMarked(current)) throw new Refusal('root-same-name');
+  if (!isMarked(next.certificate) || !isMarked(current)) throw caError('root-same-name');
 }

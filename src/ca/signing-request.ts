@@ -1,6 +1,7 @@
 import { webcrypto } from 'node:crypto';
 import type { PublicKey } from '@peculiar/x509';
-import { Refusal } from '../base/index.ts';
+import type { RucheError } from '../base/index.ts';
+import { caError } from './errors.ts';
 import { toPem } from './pem.ts';
 import { CURVE, loadX509, SIGNATURE } from './x509.ts';
 
@@ -38,6 +39,6 @@ export async function readSigningRequest(request: string): Promise<PublicKey> {
   return publicKey;
 }
 
-function invalid(reason: string, cause?: unknown): Refusal {
-  return new Refusal('signing-request-invalid', { reason, ...(cause !== undefined && { cause }) });
+function invalid(reason: string, cause?: unknown): RucheError {
+  return caError('signing-request-invalid', { reason, ...(cause !== undefined && { cause }) });
 }

@@ -1,5 +1,6 @@
-import { type Random, Refusal } from '../base/index.ts';
+import type { Random } from '../base/index.ts';
 import type { Cluster } from '../model/index.ts';
+import { caError } from './errors.ts';
 
 // SWMKEY-1-<32 random bytes, base64 without padding>
 const PREFIX = 'SWMKEY-1-';
@@ -14,10 +15,10 @@ export function createUnlockKey(random: Random): string {
 export function parseUnlockKey(text: string): Uint8Array {
   const body = text.startsWith(PREFIX) ? text.slice(PREFIX.length) : undefined;
   if (body === undefined || body.length % 4 === 1 || !/^[A-Za-z0-9+/]*$/.test(body)) {
-    throw new Refusal('unlock-key-malformed');
+    throw caError('unlock-key-malformed');
   }
   const bytes = Buffer.from(body, 'base64');
-  if (bytes.length !== KEY_BYTES) throw new Refusal('unlock-key-wrong');
+  if (bytes.length !== KEY_BYTES) throw caError('unlock-key-wrong');
   return bytes;
 }
 

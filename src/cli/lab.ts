@@ -1,8 +1,8 @@
 import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
 import type { Command } from 'commander';
-import { assert, Refusal } from '../base/index.ts';
-import { readConfiguration } from '../daemon/index.ts';
+import { assert } from '../base/index.ts';
+import { daemonError, readConfiguration } from '../daemon/index.ts';
 import {
   type DaemonSource,
   findLab,
@@ -15,6 +15,7 @@ import {
   killHosts,
   type Lab,
   type LabWish,
+  labError,
   listLabs,
   parseGroups,
   parseSize,
@@ -138,7 +139,7 @@ async function up(flags: UpFlags): Promise<void> {
   const stop = new AbortController();
   // Again and again changes nothing: what is left half-way would have to be removed by hand.
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
-    process.on(signal, () => stop.abort(new Refusal('lab-interrupted')));
+    process.on(signal, () => stop.abort(labError('lab-interrupted')));
   const wasUp = await isUp(wish.name);
   const progress = new Progress(process.stderr, performance.now());
   const source = await daemonSource();
@@ -181,7 +182,7 @@ async function runFor(
   if (status === 0 && !signal.aborted) return said;
   if (isMade) await removeLab(lab);
   signal.throwIfAborted();
-  throw new Refusal('lab-command-failed', { command, why: `it ended with ${status ?? 'a signal'}` });
+  throw labError('lab-command-failed', { command, why: `it ended with ${status ?? 'a signal'}` });
 }
 
 /** Of commands for which docker speaks to a host's daemon. */
@@ -264,13 +265,13 @@ async function daemonSource(): Promise<DaemonSource> {
 function count(flag: string, text: string): number {
   const value = amount(flag, text);
   if (!Number.isInteger(value))
-    throw new Refusal('flag-value-wrong', { flag, expected: 'a whole number', value: text });
+    throw daemonError('flag-value-wrong', { flag, expected: 'a whole number', value: text });
   return value;
 }
 
 function amount(flag: string, text: string): number {
   const value = Number(text);
   if (text.trim() === '' || !(value >= 0))
-    throw new Refusal('flag-value-wrong', { flag, expected: 'a number', value: text });
+    throw daemonError('flag-value-wrong', { flag, expected: 'a number', value: text });
   return value;
 }

@@ -26,8 +26,8 @@ export {
   WAITING_MESSAGE,
   type Writes,
 } from './allocator/index.ts';
+export { controlError } from './errors.ts';
 export { type Brake, staysUntil } from './eviction-pause/index.ts';
-export type { Loop, LoopContext, Quarantined } from './runtime/loop.ts';
 export { createLoops, serviceLoops } from './loops.ts';
 export {
   concernsMembers,
@@ -39,8 +39,9 @@ export {
   nodeRemoval,
   planMembers,
 } from './members/index.ts';
-export { explainNode, type NodeAnswer } from './scheduler/index.ts';
-export { type Steps, takeAll } from './runtime/steps.ts';
+export type { Loop, LoopContext, Quarantined } from './runtime/loop.ts';
 export { takenBack } from './runtime/reverted-changes.ts';
+export { type Steps, takeAll } from './runtime/steps.ts';
+export { explainNode, type NodeAnswer } from './scheduler/index.ts';
 export { type AttachmentRequest, attach, describe, detach, refuseUnattachable } from './tasks/index.ts';
 export { isDirty } from './update/index.ts';

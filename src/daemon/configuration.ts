@@ -1,8 +1,9 @@
 import { readFile } from 'node:fs/promises';
 import { secureListener } from '../api/index.ts';
-import { messageOf, Refusal } from '../base/index.ts';
+import { messageOf, RucheError } from '../base/index.ts';
 import { nearestName, parseAddress, parseGenericResources, parsePrefix } from '../model/index.ts';
 import { isAddress, isAddressOrPort, type NodeConfig, splitAddress } from '../node/index.ts';
+import { daemonError } from './errors.ts';
 
 /** Where the daemon looks when it is not told otherwise. */
 export const CONFIGURATION_FILE = '/etc/ruche/ruche.json';
@@ -131,7 +132,7 @@ async function readText(file: string | undefined): Promise<string> {
   } catch (error) {
     const isAbsent = error instanceof Error && 'code' in error && error.code === 'ENOENT';
     if (isAbsent && file === undefined) return '{}';
-    throw new Refusal('configuration-unreadable', {
+    throw daemonError('configuration-unreadable', {
       file: file ?? CONFIGURATION_FILE,
       reason: messageOf(error),
       cause: error,
@@ -154,7 +155,7 @@ export function parseConfiguration(text: string, file: string, flags: FlagValues
   const [first] = problems;
   if (problems.length === 1 && first !== undefined) throw first;
   if (first !== undefined)
-    throw new Refusal('configuration-problems', { problems: problems.map(({ message }) => message).join('\n') });
+    throw daemonError('configuration-problems', { problems: problems.map(({ message }) => message).join('\n') });
   const all = Object.entries(fields).map(([key, field]) => [key, given.has(key) ? given.get(key) : field.default]);
   return Object.fromEntries(all) as Configuration; // every key was checked by its own field above
 }
@@ -164,40 +165,39 @@ function readObject(text: string, file: string): object {
   try {
     raw = JSON.parse(text);
   } catch (error) {
-    throw new Refusal('configuration-unreadable', { file, reason: messageOf(error), cause: error });
+    throw daemonError('configuration-unreadable', { file, reason: messageOf(error), cause: error });
   }
   if (typeof raw !== 'object' || raw === null || Array.isArray(raw)) {
-    throw new Refusal('configuration-unreadable', { file, reason: 'it must hold one JSON object' });
+    throw daemonError('configuration-unreadable', { file, reason: 'it must hold one JSON object' });
   }
   return raw;
 }
 
-function problemOf(file: string, key: string, value: unknown): Refusal[] {
+function problemOf(file: string, key: string, value: unknown): RucheError[] {
   const field = Object.hasOwn(fields, key) ? fields[key as keyof Configuration] : undefined;
   if (field === undefined)
-    return [new Refusal('configuration-key-unknown', { file, key, nearest: nearestName(key, Object.keys(fields)) })];
+    return [daemonError('configuration-key-unknown', { file, key, nearest: nearestName(key, Object.keys(fields)) })];
   if (field.accepts(value)) return [];
-  return [new Refusal('configuration-value-wrong', { file, key, expected: field.expected, value: shown(value) })];
+  return [daemonError('configuration-value-wrong', { file, key, expected: field.expected, value: shown(value) })];
 }
 
-function flagProblem(key: keyof Configuration, { flag, value }: FlagValue): Refusal[] {
+function flagProblem(key: keyof Configuration, { flag, value }: FlagValue): RucheError[] {
   const { accepts, expected } = fields[key];
-  return accepts(value) ? [] : [new Refusal('flag-value-wrong', { flag, expected, value: shown(value) })];
+  return accepts(value) ? [] : [daemonError('flag-value-wrong', { flag, expected, value: shown(value) })];
 }
 
 /** With client certificates all three files are needed; which of them are there is seen when they are read. */
-function missingTls(file: string, given: ReadonlyMap<string, unknown>): Refusal[] {
+function missingTls(file: string, given: ReadonlyMap<string, unknown>): RucheError[] {
   if (given.get('tlsVerify') !== true) return [];
   return ['tlsCa', 'tlsCert', 'tlsKey']
     .filter((key) => (given.get(key) ?? '') === '')
-    .map(
-      (key) =>
-        new Refusal('configuration-value-wrong', { file, key, expected: 'the path of a PEM file with "tlsVerify"' }),
+    .map((key) =>
+      daemonError('configuration-value-wrong', { file, key, expected: 'the path of a PEM file with "tlsVerify"' }),
     );
 }
 
 /** Of values that are wrong themselves nothing follows. */
-function unsafeListeners(given: ReadonlyMap<string, unknown>): Refusal[] {
+function unsafeListeners(given: ReadonlyMap<string, unknown>): RucheError[] {
   const usable = (key: 'listen' | 'tlsVerify' | 'insecureLoopback'): unknown => {
     const value = given.has(key) ? given.get(key) : fields[key].default;
     return fields[key].accepts(value) ? value : undefined;
@@ -214,13 +214,13 @@ function shown(value: unknown): string {
 }
 
 /** What is wrong with serving the API on each of these addresses without TLS. */
-function unsafeAddresses(addresses: readonly string[], insecureLoopback: boolean): Refusal[] {
+function unsafeAddresses(addresses: readonly string[], insecureLoopback: boolean): RucheError[] {
   return addresses.flatMap((address) => {
     try {
       secureListener({ kind: 'tcp', ...splitAddress(address), insecureLoopback });
       return [];
     } catch (error) {
-      if (error instanceof Refusal) return [error];
+      if (error instanceof RucheError) return [error];
       throw error;
     }
   });

@@ -4,5 +4,6 @@
  */
 
 export { CONFIGURATION_FILE, type Configuration, type FlagValues, readConfiguration } from './configuration.ts';
+export { daemonError } from './errors.ts';
 export { restoreHere } from './restore.ts';
 export { type ReadyReport, type RunOptions, runDaemon } from './run.ts';

@@ -1,8 +1,9 @@
 import { readFile } from 'node:fs/promises';
 import { type ApiListener, secureListener } from '../api/index.ts';
-import { messageOf, Refusal } from '../base/index.ts';
+import { messageOf } from '../base/index.ts';
 import { splitAddress } from '../node/index.ts';
 import type { Configuration } from './configuration.ts';
+import { daemonError } from './errors.ts';
 
 /** The addresses that the configuration asks for, with their certificates read. Refuses what would not be safe to serve. */
 export async function tcpListeners(configuration: Configuration): Promise<ApiListener[]> {
@@ -21,7 +22,7 @@ async function readTls({ tlsCa, tlsCert, tlsKey }: Configuration): Promise<{ ca:
     try {
       return await readFile(file, 'utf8');
     } catch (cause) {
-      throw new Refusal('tls-file-unreadable', { key, reason: messageOf(cause), cause });
+      throw daemonError('tls-file-unreadable', { key, reason: messageOf(cause), cause });
     }
   };
   return { ca: await read('tlsCa', tlsCa), cert: await read('tlsCert', tlsCert), key: await read('tlsKey', tlsKey) };

@@ -1,5 +1,4 @@
-import { type AddressRequest, resolveAddresses } from '../api/index.ts';
-import { Refusal } from '../base/index.ts';
+import { type AddressRequest, apiError, resolveAddresses } from '../api/index.ts';
 import { type BackupContent, machineInterfaces, restoreBackup } from '../node/index.ts';
 import type { Configuration } from './configuration.ts';
 import { systemRandom, wallClock } from './system.ts';
@@ -19,7 +18,7 @@ export interface RestoreRequest {
 /** `restoreBackup` on this machine. */
 export function restoreHere({ addresses, ...request }: RestoreRequest): Promise<BackupContent> {
   const { listen, advertise } = resolveAddresses(addresses, machineInterfaces(), true);
-  if (advertise === undefined) throw new Refusal('advertise-address-none');
+  if (advertise === undefined) throw apiError('advertise-address-none');
   const place = {
     advertiseHost: advertise.host,
     advertisePort: advertise.port,

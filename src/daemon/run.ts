@@ -3,7 +3,7 @@ import { readFile, realpath } from 'node:fs/promises';
 import { release } from 'node:os';
 import { dirname, resolve as resolvePath } from 'node:path';
 import { type Api, type ApiListener, createApi, refuseUnusable, type SwarmMembership } from '../api/index.ts';
-import { messageOf, Refusal } from '../base/index.ts';
+import { messageOf } from '../base/index.ts';
 import {
   backupPort,
   type EngineContext,
@@ -19,6 +19,7 @@ import {
 } from '../node/index.ts';
 import { execOutput } from '../os/index.ts';
 import type { Configuration } from './configuration.ts';
+import { daemonError } from './errors.ts';
 import { tcpListeners } from './listeners.ts';
 import { createLog, type Log } from './log.ts';
 import { Measures } from './metrics/measures.ts';
@@ -54,7 +55,7 @@ interface Started {
  * assumption) ends the process at once: the next start recovers from the disk.
  */
 export async function runDaemon(configuration: Configuration, options: RunOptions): Promise<void> {
-  if (!isRoot && configuration.engine !== 'docker') throw new Refusal('not-root');
+  if (!isRoot && configuration.engine !== 'docker') throw daemonError('not-root');
   const log = createLog(configuration.logLevel);
   const started: Started[] = [];
   const ended = untilSignal(log);
@@ -188,7 +189,7 @@ async function socketListener({ socket, group, runDirectory }: Configuration, lo
 function requireDirectoryOf(socket: string, runDirectory: string): void {
   const directory = dirname(resolvePath(socket));
   if (existsSync(directory) || `${resolvePath(runDirectory)}/`.startsWith(`${directory}/`)) return;
-  throw new Refusal('socket-directory-missing', { path: socket, directory });
+  throw daemonError('socket-directory-missing', { path: socket, directory });
 }
 
 /** Resolves at the first SIGTERM or SIGINT; the second one ends the process at once. */

@@ -4,6 +4,10 @@
  * - Containers, their exit codes and their logs survive any stop, crash or upgrade of Ruche.
  * - Adapters know nothing of services, stores or each other.
  */
+
+export { embeddedError } from './embedded/errors.ts';
+export { imageError } from './embedded/images/errors.ts';
+export { engineError } from './errors.ts';
 export { type Fetched, type ImageArchives, imageIdOf } from './port/archives.ts';
 export type {
   ContainerCreate,

@@ -1,5 +1,5 @@
-import { Refusal } from '../base/index.ts';
 import { ExecError, execOutput } from '../os/index.ts';
+import { labError } from './errors.ts';
 import type { Batch } from './plan/network.ts';
 
 /** Listings of a host's firewall can be large. */
@@ -28,6 +28,6 @@ export async function runCommand([program = '', ...args]: readonly string[], inp
     return await execOutput(program, args, { input, maxOutputBytes: MAX_OUTPUT_BYTES });
   } catch (cause) {
     if (!(cause instanceof ExecError)) throw cause;
-    throw new Refusal('lab-command-failed', { command: cause.command, why: cause.reason, cause });
+    throw labError('lab-command-failed', { command: cause.command, why: cause.reason, cause });
   }
 }

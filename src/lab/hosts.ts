@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs';
 import { mkdir, open, readFile, rm, writeFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
-import { Refusal } from '../base/index.ts';
 import { askApi } from '../client/index.ts';
 import { type ChildProcess, spawn } from '../os/index.ts';
+import { labError } from './errors.ts';
 import { hostCommand, hostConfiguration } from './plan/daemon.ts';
 import type { Host, Lab } from './plan/lab.ts';
 import { pathsOf } from './plan/names.ts';
@@ -58,9 +58,9 @@ async function untilAnswers(child: ChildProcess, { name, socket, log, signal }: 
     signal?.throwIfAborted();
     if (existsSync(socket) && (await isUp(socket))) return;
     if (ended !== undefined || child.exitCode !== null || child.signalCode !== null)
-      throw new Refusal('lab-daemon-ended', { name, why: ended ?? (await lastWords(log)) });
+      throw labError('lab-daemon-ended', { name, why: ended ?? (await lastWords(log)) });
     if (performance.now() > deadline)
-      throw new Refusal('lab-daemon-silent', { name, timeoutMs: START_TIMEOUT_MS, why: await lastWords(log) });
+      throw labError('lab-daemon-silent', { name, timeoutMs: START_TIMEOUT_MS, why: await lastWords(log) });
     await delay(LOOK_MS);
   }
 }

@@ -5,6 +5,8 @@
  * - `plan/` is pure and says what is made; the files here carry it out, in few batches.
  * - Drives the daemons as people do, over their API. Holds nothing while it runs: no process of its own stays.
  */
+
+export { labError } from './errors.ts';
 export type { DaemonSource } from './hosts.ts';
 export {
   type BuildOptions,

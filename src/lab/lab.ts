@@ -1,5 +1,6 @@
-import { assert, Refusal } from '../base/index.ts';
+import { assert } from '../base/index.ts';
 import { runBatch } from './command.ts';
+import { labError } from './errors.ts';
 import { type DaemonSource, isUp, startDaemon } from './hosts.ts';
 import { hasNetwork, makeNetwork, removeNetwork } from './network.ts';
 import { type Host, isWished, type Lab, type LabWish } from './plan/lab.ts';
@@ -38,7 +39,7 @@ export async function raiseLab(wish: LabWish, options: BuildOptions): Promise<La
     await removeLab(there);
     return buildLab(wish, options);
   }
-  if (!isWished(there, wish)) throw new Refusal('lab-exists', { name: wish.name });
+  if (!isWished(there, wish)) throw labError('lab-exists', { name: wish.name });
   await restartHosts(there, there.hosts, options, options.signal);
   await Promise.all(there.hosts.map((host) => untilBack(there, host, options.signal)));
   return there;
@@ -172,5 +173,5 @@ export function statesOf(lab: Lab): Promise<HostState[]> {
 
 /** Refuses to change a lab that another process is building: it would go on with it. */
 export function requireNoBuilder({ name, builder }: Lab): void {
-  if (builder !== undefined && isLabCommand(builder)) throw new Refusal('lab-being-built', { name, pid: builder });
+  if (builder !== undefined && isLabCommand(builder)) throw labError('lab-being-built', { name, pid: builder });
 }

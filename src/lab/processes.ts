@@ -2,7 +2,6 @@ import { type Dirent, readdirSync, readFileSync, readlinkSync, rmdirSync } from 
 import { open, readdir, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { Refusal } from '../base/index.ts';
 import { ownerOf } from '../node/index.ts';
 import {
   findHelperProcesses,
@@ -12,6 +11,7 @@ import {
   startHelperProcess,
   waitUntilReady,
 } from '../os/index.ts';
+import { labError } from './errors.ts';
 import type { Host, Lab } from './plan/lab.ts';
 import { directoryOf, fileOf, namespaceOf, pathsOf } from './plan/names.ts';
 import { codeOf } from './state.ts';
@@ -47,7 +47,7 @@ export async function cutPower(lab: Lab, hosts: readonly Host[]): Promise<void> 
     if (found.length === 0) return;
     await delay(POLL_MS);
   }
-  throw new Refusal('lab-command-failed', { command: 'kill', why: 'processes of the lab do not end' });
+  throw labError('lab-command-failed', { command: 'kill', why: 'processes of the lab do not end' });
 }
 
 /** Ends the daemon of a host as an init system would. */
@@ -58,7 +58,7 @@ export async function stopDaemon(lab: Lab, host: Host): Promise<void> {
   for (const pid of daemons) ifThere(() => process.kill(pid, 'SIGTERM'));
   for (let tries = 0; daemons.some((pid) => argumentsOf(pid).includes(configuration)); tries++) {
     if (tries === STOP_TRIES)
-      throw new Refusal('lab-command-failed', { command: 'kill', why: `the daemon of ${host.name} does not stop` });
+      throw labError('lab-command-failed', { command: 'kill', why: `the daemon of ${host.name} does not stop` });
     await delay(POLL_MS);
   }
 }
@@ -128,7 +128,7 @@ export async function removeGroups(owners: readonly string[]): Promise<void> {
     if (tries > 0) await delay(POLL_MS);
     for (const directory of left) removeGroup(directory);
   }
-  throw new Refusal('lab-command-failed', { command: 'rmdir', why: 'control groups of the lab are still in use' });
+  throw labError('lab-command-failed', { command: 'rmdir', why: 'control groups of the lab are still in use' });
 }
 
 /** A process that was killed may be in its group for a moment more. */

@@ -1,9 +1,9 @@
 import { mkdir, open, readdir, readFile, rename, rm, rmdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { Refusal } from '../base/index.ts';
 import { replaceFile } from '../os/index.ts';
 import { runCommand } from './command.ts';
+import { labError } from './errors.ts';
 import { decodeLab, encodeLab, type Host, type Lab, type LabWish, MOST_LABS } from './plan/lab.ts';
 import { directoryOf, fileOf, LABS_DIRECTORY } from './plan/names.ts';
 
@@ -41,8 +41,8 @@ export async function findLab(name: string | undefined): Promise<Lab> {
   const names = labs.map((lab) => lab.name).join(', ');
   const [first, ...others] = name === undefined ? labs : labs.filter((lab) => lab.name === name);
   if (first === undefined)
-    throw name === undefined ? new Refusal('lab-none') : new Refusal('lab-unknown', { name, labs: names });
-  if (others.length > 0) throw new Refusal('lab-which', { labs: names });
+    throw name === undefined ? labError('lab-none') : labError('lab-unknown', { name, labs: names });
+  if (others.length > 0) throw labError('lab-which', { labs: names });
   return first;
 }
 
@@ -52,7 +52,7 @@ export async function findLab(name: string | undefined): Promise<Lab> {
  */
 export async function claimLab(wish: LabWish): Promise<Lab> {
   const before = await listLabs();
-  if (before.some(({ name }) => name === wish.name)) throw new Refusal('lab-exists', { name: wish.name });
+  if (before.some(({ name }) => name === wish.name)) throw labError('lab-exists', { name: wish.name });
   const draft = join(LABS_DIRECTORY, `.new-${process.pid}`);
   await mkdir(draft, { recursive: true, mode: 0o755 });
   try {
@@ -64,9 +64,9 @@ export async function claimLab(wish: LabWish): Promise<Lab> {
       const rival = (await listLabs()).find((other) => other.name === lab.name && other.number < number);
       if (rival === undefined) return lab;
       await forgetLab(lab);
-      throw new Refusal('lab-exists', { name: wish.name });
+      throw labError('lab-exists', { name: wish.name });
     }
-    throw new Refusal('lab-too-many', { most: MOST_LABS });
+    throw labError('lab-too-many', { most: MOST_LABS });
   } finally {
     await rm(draft, { recursive: true, force: true });
   }

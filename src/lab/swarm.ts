@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { Refusal } from '../base/index.ts';
 import { askApi } from '../client/index.ts';
+import { labError } from './errors.ts';
 import type { Host, Lab } from './plan/lab.ts';
 import { addressOf, pathsOf } from './plan/names.ts';
 
@@ -62,7 +62,7 @@ export async function untilBack(lab: Lab, host: Host, signal?: AbortSignal): Pro
     } else if (swarm.Error) why = swarm.Error;
     await delay(LOOK_MS);
   }
-  throw new Refusal('lab-swarm-refused', { name: host.name, why });
+  throw labError('lab-swarm-refused', { name: host.name, why });
 }
 
 /** What a host is in its swarm now: it may have been promoted or demoted since the lab began. Nothing where it is down, or in none. */
@@ -76,6 +76,6 @@ export async function roleOf(lab: Lab, host: Host): Promise<Host['role'] | undef
 
 async function ask(lab: Lab, host: Host, path: string, signal: AbortSignal, body?: object): Promise<unknown> {
   const answer = await askApi(pathsOf(lab, host).socket, path, { signal, ...(body && { body }) });
-  if (!answer.ok) throw new Refusal('lab-swarm-refused', { name: host.name, why: answer.message });
+  if (!answer.ok) throw labError('lab-swarm-refused', { name: host.name, why: answer.message });
   return answer.body;
 }

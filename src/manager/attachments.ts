@@ -1,8 +1,9 @@
-import { type Clock, type Instant, type Random, Refusal, Unavailable } from '../base/index.ts';
+import type { Clock, Instant, Random } from '../base/index.ts';
 import { type AttachmentRequest, attach, describe, detach, refuseUnattachable } from '../control/index.ts';
 import type { Network, NodeId, Task, TaskId } from '../model/index.ts';
 import type { AttachableNetwork, ContainerOfAttachment } from '../rpc/index.ts';
-import type { Transaction, View } from '../store/index.ts';
+import { storeError, type Transaction, type View } from '../store/index.ts';
+import { managerError } from './errors.ts';
 import type { Manager } from './manager.ts';
 
 /** How long it takes at most to say whether a container has an address, ms; a little less than whoever asks waits. */
@@ -55,7 +56,7 @@ export class Attachments {
     const addresses = task?.NetworksAttachments?.[0]?.Addresses;
     if (addresses !== undefined) return { taskId: id, addresses };
     await this.detach(request.nodeId, id);
-    throw new Unavailable('network-attach-failed', { why: task?.Status.Err ?? 'context deadline exceeded' });
+    throw managerError('network-attach-failed', { why: task?.Status.Err ?? 'context deadline exceeded' });
   }
 
   /** Nothing happens to one that is gone. */
@@ -73,7 +74,7 @@ export class Attachments {
   async #write(build: (view: View, now: Instant) => Transaction): Promise<void> {
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++)
       if ((await this.#options.manager.update(build)).applied) return;
-    throw new Refusal('changed-meanwhile', { object: 'the network' });
+    throw storeError('changed-meanwhile', { object: 'the network' });
   }
 
   /** The task once it has addresses, or as it is after a while. */

@@ -7,6 +7,7 @@
 export { Attachments } from './attachments.ts';
 export { type BootstrapInput, bootstrap, type ClusterAuthority, managerNode } from './bootstrap.ts';
 export { type AskManager, factsOfNetwork, type Peer, toldNetworks } from './dispatcher/index.ts';
+export { managerError } from './errors.ts';
 export { epochAfter } from './force-new-cluster.ts';
 export { Manager, startManager } from './manager.ts';
 export type { ManagerOptions } from './manager-options.ts';

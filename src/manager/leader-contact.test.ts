@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
-import { ManualClock, Unavailable } from '../base/index.ts';
+import { ManualClock } from '../base/index.ts';
 import { settle } from '../replication/testing.ts';
+import { storeError } from '../store/index.ts';
 import { LeaderContact } from './leader-contact.ts';
 import { AwakeTime } from './uptime-clock.ts';
 
@@ -29,7 +30,7 @@ test('a manager without an answer of a leader for 5 s has no contact, and has it
   const { made, heard, pass, answerWith } = contact();
   await made.begin();
   expect(heard).toEqual(['made']);
-  answerWith(() => Promise.reject(new Unavailable('no-leader')));
+  answerWith(() => Promise.reject(storeError('no-leader')));
   await pass(4_500);
   expect(made.isMade).toBe(true);
   await pass(500);
@@ -46,7 +47,7 @@ test('an answer that took long says nothing of now', async () => {
   answerWith(() => slow.promise);
   const begun = made.begin();
   await pass(6_000);
-  answerWith(() => Promise.reject(new Unavailable('no-leader')));
+  answerWith(() => Promise.reject(storeError('no-leader')));
   slow.resolve();
   await begun;
   await pass(2_000);

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { AssertionFailed, type Instant, ManualClock, Refusal, SeededRandom, Unavailable } from '../base/index.ts';
+import { AssertionFailed, baseError, type Instant, ManualClock, SeededRandom } from '../base/index.ts';
 import type { Loop, LoopContext } from '../control/index.ts';
-import { nextTurn } from '../replication/index.ts';
+import { nextTurn, replicationError } from '../replication/index.ts';
 import { MemoryLog, settle } from '../replication/testing.ts';
-import type { Commit, Outcome, Store, Transaction, View } from '../store/index.ts';
+import { type Commit, type Outcome, type Store, storeError, type Transaction, type View } from '../store/index.ts';
 import { cluster, nodeObject, put, serviceObject, taskObject, write } from '../store/testing.ts';
 import { LoopRunner } from './loop-runner.ts';
 
@@ -184,7 +184,7 @@ test('what no entry can hold is left to the loop to leave out, and nothing rests
   scripted.refuse = (transaction) => refused.push(transaction);
   loop.decide = (view) => (view.get('node', 'node2') === undefined && refused.length < 2 ? [create(1), create(2)] : []);
   proposer.submit = async ([, ...others], to) => [
-    { status: 'rejected', reason: new Refusal('transaction-too-large', { size: '2 MB', limit: '1 MB' }) },
+    { status: 'rejected', reason: storeError('transaction-too-large', { size: '2 MB', limit: '1 MB' }) },
     ...(await applied(others, to)),
   ];
   runner.start();
@@ -202,9 +202,9 @@ test('while nobody knows what becomes of its proposals nothing is decided anew: 
   const unanswered = { what: 'the change', timeoutMs: 20_000 };
   proposer.submit = async (transactions) => {
     if (hung.length > 0)
-      return transactions.map(() => ({ status: 'rejected', reason: new Unavailable('deadline-passed', unanswered) }));
+      return transactions.map(() => ({ status: 'rejected', reason: baseError('deadline-passed', unanswered) }));
     hung = transactions;
-    return transactions.map(() => ({ status: 'rejected', reason: new Unavailable('outcome-unknown') }));
+    return transactions.map(() => ({ status: 'rejected', reason: replicationError('outcome-unknown') }));
   };
   runner.start();
   await settle();

@@ -5,7 +5,7 @@ import {
   type Instant,
   messageOf,
   type Random,
-  Refusal,
+  RucheError,
 } from '../base/index.ts';
 import { type Loop, type LoopContext, type Quarantined, takeAll, takenBack } from '../control/index.ts';
 import type { ManagerLog, NextTurn } from '../replication/index.ts';
@@ -253,7 +253,7 @@ export class LoopRunner {
     try {
       run();
     } catch (error) {
-      const facts = error instanceof AssertionFailed ? error.facts : {};
+      const facts = error instanceof AssertionFailed ? error.params : {};
       const { loop, log } = this.#options;
       log.error({ ...facts, loop: loop.name, error: messageOf(error), restMs: this.#restMs }, 'loop failed');
       this.#needsStart = true;
@@ -264,7 +264,7 @@ export class LoopRunner {
 
   #noteQuarantined(report: Quarantined): void {
     const { loop, key, error, until } = report;
-    const facts = error instanceof AssertionFailed ? error.facts : {};
+    const facts = error instanceof AssertionFailed ? error.params : {};
     this.#options.log.error({ ...facts, loop, key, until, error: messageOf(error) }, 'object quarantined');
     this.#options.onQuarantined?.(report);
   }
@@ -277,12 +277,16 @@ function inOneStep<Result>(work: () => Result): Iterator<undefined, Result> {
 const nothing: Transaction = { preconditions: [], changes: [] };
 
 function isUnknown(result: PromiseSettledResult<Outcome>): boolean {
-  return result.status === 'rejected' && result.reason instanceof Refusal && result.reason.code === 'outcome-unknown';
+  return (
+    result.status === 'rejected' && result.reason instanceof RucheError && result.reason.code === 'outcome-unknown'
+  );
 }
 
 /** Whether the transaction itself is at fault, not the log or the moment. */
 function isForGood(reason: unknown): boolean {
-  return reason instanceof Refusal && (reason.code === 'transaction-too-large' || reason.code === 'entry-inapplicable');
+  return (
+    reason instanceof RucheError && (reason.code === 'transaction-too-large' || reason.code === 'entry-inapplicable')
+  );
 }
 
 function isLarge(transactions: readonly Transaction[]): boolean {

@@ -1,4 +1,4 @@
-import { assert, type Cancel, type Instant, messageOf, Refusal, Unavailable } from '../base/index.ts';
+import { assert, type Cancel, type Instant, messageOf, RucheError } from '../base/index.ts';
 import { createLoops, demotion } from '../control/index.ts';
 import type { NodeId } from '../model/index.ts';
 import {
@@ -7,6 +7,7 @@ import {
   type NextTurn,
   nextTurn,
   type ReplicatedLog,
+  replicationError,
   StoreMachine,
 } from '../replication/index.ts';
 import type { ManagerConnection } from '../rpc/index.ts';
@@ -20,6 +21,7 @@ import {
   type WatchOptions,
 } from '../store/index.ts';
 import { Dispatcher, NO_CONTACT, type Peer, UnheldNodes } from './dispatcher/index.ts';
+import { managerError } from './errors.ts';
 import { noteBrake } from './eviction-pause-warning.ts';
 import { takeOver } from './force-new-cluster.ts';
 import { LeaderContact } from './leader-contact.ts';
@@ -146,7 +148,7 @@ export class Manager {
     if (isAlone) await this.#untilItLeads();
     if (isAlone) this.#storeClock.start();
     if (isAlone && this.#store.cluster() === undefined) {
-      if (bootstrap === undefined) throw new Refusal('cluster-state-empty');
+      if (bootstrap === undefined) throw managerError('cluster-state-empty');
       const { applied } = await this.#proposer.submit(bootstrap, 'request');
       assert(applied, 'nothing stands in the way of the first entry');
     }
@@ -179,7 +181,7 @@ export class Manager {
       const [led] = await Promise.allSettled([this.#log.readBarrier()]);
       if (led.status === 'fulfilled') return;
       const error: unknown = led.reason;
-      if (!(error instanceof Unavailable && error.code === 'no-leader')) throw error;
+      if (!(error instanceof RucheError && error.code === 'no-leader')) throw error;
       this.#notes.warn({}, 'this manager waits for its disk to take what it writes');
     }
   }
@@ -207,7 +209,7 @@ export class Manager {
   /** Resolves when everything that was committed before this call is in `view()`. Rejects with `no-leader` as soon as none is to be expected. */
   async readBarrier(signal?: AbortSignal): Promise<void> {
     signal?.throwIfAborted();
-    if (this.#stopping !== undefined) throw new Unavailable('manager-stopping');
+    if (this.#stopping !== undefined) throw replicationError('manager-stopping');
     await this.#log.readBarrier(true);
   }
 

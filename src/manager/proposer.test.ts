@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { ManualClock, SeededRandom, Unavailable } from '../base/index.ts';
+import { ManualClock, SeededRandom } from '../base/index.ts';
+import { raftError } from '../raft/index.ts';
 import { nextTurn, openLinkedLog, StoreMachine } from '../replication/index.ts';
 import { lineToLog, MemoryWal, settle } from '../replication/testing.ts';
 import { decodeEntry, Store, type Transaction } from '../store/index.ts';
@@ -261,7 +262,7 @@ test('what a leader decided does not reach the log of another; the rest of its e
   const propose = log.propose.bind(log);
   Object.assign(log, {
     propose: (bytes: Uint8Array, asLeader: boolean) =>
-      asLeader ? Promise.reject(new Unavailable('not-leader', { leader: 'another' })) : propose(bytes),
+      asLeader ? Promise.reject(raftError('not-leader', { leader: 'another' })) : propose(bytes),
   });
   const decided = expect(proposer.submit(create(1), 'control')).rejects.toMatchObject({ code: 'not-leader' });
   expect((await proposer.submit(create(2), 'request')).applied).toBe(true);

@@ -1,5 +1,6 @@
-import { assert, type Cancel, type Clock, type Instant, Refusal, type Stopwatch, Unavailable } from '../base/index.ts';
-import type { NextTurn, ReplicatedLog, StoreMachine } from '../replication/index.ts';
+import { assert, baseError, type Cancel, type Clock, type Instant, RucheError, type Stopwatch } from '../base/index.ts';
+import { raftError } from '../raft/index.ts';
+import { type NextTurn, type ReplicatedLog, replicationError, type StoreMachine } from '../replication/index.ts';
 import {
   encodeTransaction,
   joinEntry,
@@ -7,6 +8,7 @@ import {
   type Outcome,
   sizeInEntry,
   sizeOf,
+  storeError,
   type Transaction,
   type View,
 } from '../store/index.ts';
@@ -65,7 +67,7 @@ interface Queue {
 
 /**
  * The one way to change the store. Transactions that arrive while an entry is on its way share the next one. A promise resolves with
- * what became of the transaction, applied or the precondition that failed; it rejects with an `Unavailable` when it is not in the log
+ * what became of the transaction, applied or the precondition that failed; it rejects with a retryable `RucheError` when it is not in the log
  * (`queue-full`, `log-disk-full`, `manager-stopping`, …), or with `outcome-unknown` when it may be: then it must not be repeated.
  */
 export class Proposer {
@@ -93,7 +95,7 @@ export class Proposer {
     const queue = this.#queues[lane];
     const bytes = encodeTransaction(transaction);
     if (lane === 'request' && bytes.length > MAX_REQUEST_BYTES)
-      throw new Refusal('transaction-too-large', {
+      throw storeError('transaction-too-large', {
         size: `${bytes.length} bytes`,
         limit: `${MAX_REQUEST_BYTES} bytes`,
       });
@@ -135,21 +137,21 @@ export class Proposer {
 
   /** A leadership is over: what its loops decided must not reach the log of the next one, which decides anew. */
   dropControl(): void {
-    this.#rejectWaiting(new Unavailable('not-leader'), ['control']);
+    this.#rejectWaiting(raftError('not-leader'), ['control']);
   }
 
   /** Refuses what comes from now on and what waits; what is on its way gets its outcome. */
   close(): void {
     this.#isClosed = true;
-    this.#rejectWaiting(new Unavailable('manager-stopping'));
+    this.#rejectWaiting(replicationError('manager-stopping'));
   }
 
   #refusal(queue: Queue, bytes: number): Error | undefined {
-    if (this.#isClosed) return new Unavailable('manager-stopping');
+    if (this.#isClosed) return replicationError('manager-stopping');
     const { role, leader } = this.#options.log.leadership();
-    if (role !== 'leader' && leader === undefined) return new Unavailable('no-leader');
+    if (role !== 'leader' && leader === undefined) return storeError('no-leader');
     if (queue.items.length < MAX_LANE_TRANSACTIONS && queue.bytes + bytes <= MAX_LANE_BYTES) return undefined;
-    return new Unavailable('queue-full', { what: 'the cluster state', limit: queue.items.length });
+    return baseError('queue-full', { what: 'the cluster state', limit: queue.items.length });
   }
 
   #wake(): void {
@@ -179,16 +181,16 @@ export class Proposer {
       const outcomes = machine.takeOutcomes(index);
       for (const [at, item] of batch.entries()) {
         const outcome = outcomes?.[at];
-        if (outcome === undefined) settle(item, () => item.reject(new Unavailable('outcome-unknown')));
+        if (outcome === undefined) settle(item, () => item.reject(replicationError('outcome-unknown')));
         else settle(item, () => item.resolve(outcome));
       }
     } catch (error) {
-      if (batch.length > 1 && error instanceof Refusal && error.code === 'entry-inapplicable') {
+      if (batch.length > 1 && error instanceof RucheError && error.code === 'entry-inapplicable') {
         // Only the transaction at fault is to be refused, not those that happened to share its entry.
         for (const item of batch) await this.#send([item]);
         return;
       }
-      const isLate = asLeader && error instanceof Refusal && error.code === 'not-leader';
+      const isLate = asLeader && error instanceof RucheError && error.code === 'not-leader';
       const refused = isLate ? batch.filter(({ lane }) => lane === 'control') : batch;
       for (const item of refused) settle(item, () => item.reject(error));
       // Only the leader's own decisions are too late: the rest is for any leader.
@@ -206,8 +208,8 @@ export class Proposer {
   #startTimer(batch: readonly Item[]): Cancel {
     const wait = (): Cancel =>
       this.#options.clock.after(PROPOSE_TIMEOUT_MS, () => {
-        for (const item of batch) settle(item, () => item.reject(new Unavailable('outcome-unknown')));
-        this.#rejectWaiting(new Unavailable('deadline-passed', { what: 'the change', timeoutMs: PROPOSE_TIMEOUT_MS }));
+        for (const item of batch) settle(item, () => item.reject(replicationError('outcome-unknown')));
+        this.#rejectWaiting(baseError('deadline-passed', { what: 'the change', timeoutMs: PROPOSE_TIMEOUT_MS }));
         cancel = wait();
       });
     let cancel = wait();
@@ -272,7 +274,7 @@ function settle(item: Item, how: () => void): void {
 /** Lets the caller go when its signal fires: nothing was changed while the transaction waits; afterwards nobody can say. */
 function giveUpOn(signal: AbortSignal, item: Item, isWaiting: () => boolean): void {
   const onAbort = () => {
-    settle(item, () => item.reject(new Unavailable(isWaiting() ? 'request-cancelled' : 'outcome-unknown')));
+    settle(item, () => item.reject(replicationError(isWaiting() ? 'request-cancelled' : 'outcome-unknown')));
   };
   if (signal.aborted) {
     onAbort();

@@ -1,7 +1,8 @@
-import { type Instant, Unavailable } from '../base/index.ts';
+import type { Instant } from '../base/index.ts';
 import type { ClusterId, SwarmInitRequest } from '../model/index.ts';
 import { testNodeId } from '../replication/testing.ts';
 import type { Outcome, Store, Transaction } from '../store/index.ts';
+import { walError } from '../wal/index.ts';
 import type { BootstrapInput } from './bootstrap.ts';
 
 /** What a swarm of one node with nothing else to tell begins with. */
@@ -42,7 +43,7 @@ export class DirectProposer {
 
   async submitAll(transactions: readonly Transaction[]): Promise<PromiseSettledResult<Outcome>[]> {
     if (this.mood === 'refused')
-      return transactions.map(() => ({ status: 'rejected', reason: new Unavailable('log-disk-full') }));
+      return transactions.map(() => ({ status: 'rejected', reason: walError('log-disk-full') }));
     if (this.mood === 'held') await new Promise<void>((resolve) => this.#held.push(resolve));
     const store = this.#store;
     if (transactions.length > 0) this.entries.push(transactions.length);

@@ -46,6 +46,7 @@ export {
 } from './config/config.ts';
 export { containerCreateSchema, execCreateSchema } from './container/create.ts';
 export { formatDuration, msOf, nanosecondsOf, parseDuration } from './duration.ts';
+export { modelError } from './errors.ts';
 export { TemplateBudget } from './go-template/budget.ts';
 export { type ExtraFunctions, expandTemplate, type TemplateContext } from './go-template/expand.ts';
 export {

@@ -1,4 +1,5 @@
-import { type Random, Refusal } from '../base/index.ts';
+import type { Random } from '../base/index.ts';
+import { modelError } from './errors.ts';
 import type { NodeId, TaskId } from './ids.ts';
 
 /** The longest name of a service or network: one DNS label. */
@@ -7,16 +8,16 @@ const MAX_SECRET_NAME = 64;
 
 /** Refuses a service's or network's name that no DNS label can be (Swarm's `validateAnnotations`). */
 export function checkDnsName(name: string | undefined): void {
-  if (name === undefined || name === '') throw new Refusal('meta-name-missing');
-  if (!/^[a-zA-Z0-9](?:[a-zA-Z0-9_-]*[a-zA-Z0-9])?$/.test(name)) throw new Refusal('name-not-dns');
-  if (name.length > MAX_DNS_NAME) throw new Refusal('name-too-long');
+  if (name === undefined || name === '') throw modelError('meta-name-missing');
+  if (!/^[a-zA-Z0-9](?:[a-zA-Z0-9_-]*[a-zA-Z0-9])?$/.test(name)) throw modelError('name-not-dns');
+  if (name.length > MAX_DNS_NAME) throw modelError('name-too-long');
 }
 
 /** Refuses the name of a secret or config that Swarm refuses. */
 export function checkSecretName(name: string | undefined): void {
-  if (name === undefined || name === '') throw new Refusal('name-missing');
+  if (name === undefined || name === '') throw modelError('name-missing');
   if (name.length > MAX_SECRET_NAME || !/^[a-zA-Z0-9](?:[a-zA-Z0-9_.-]*[a-zA-Z0-9])?$/.test(name)) {
-    throw new Refusal('secret-name-invalid');
+    throw modelError('secret-name-invalid');
   }
 }
 

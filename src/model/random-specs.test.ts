@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import type { TSchema } from 'typebox';
 import { describe, expect, test } from 'vitest';
-import { Refusal } from '../base/index.ts';
+import { RucheError } from '../base/index.ts';
 import {
   acceptServiceSpec,
   acceptSwarmSpec,
@@ -149,7 +149,7 @@ describe('a service', () => {
         try {
           unbuiltField(acceptServiceSpec(value as ServiceSpec, minor));
         } catch (error) {
-          expect(error).toBeInstanceOf(Refusal);
+          expect(error).toBeInstanceOf(RucheError);
         }
       }),
     );

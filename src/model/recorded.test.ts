@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import type { TSchema } from 'typebox';
 import { describe, expect, test } from 'vitest';
-import { type ErrorKind, Refusal } from '../base/index.ts';
+import { type ErrorKind, RucheError } from '../base/index.ts';
 import {
   acceptConfigSpec,
   acceptNetworkSpec,
@@ -101,7 +101,7 @@ const outcomeOf = (call: Recorded): { readonly status: number; readonly message?
     routeOf(call)?.(textOf(call));
     return { status: 200 };
   } catch (error) {
-    if (!(error instanceof Refusal)) throw error;
+    if (!(error instanceof RucheError)) throw error;
     const message = error.message.replaceAll(/\{config\.one\.ID\}/g, '<id>').replaceAll(/[a-f0-9]{64}/g, '<id64>');
     return { status: statuses[error.kind], message, code: error.code };
   }

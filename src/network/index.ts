@@ -7,6 +7,7 @@
 
 export { DeviceLinks } from './device-links.ts';
 export { machineNameServers } from './dns/resolv-conf.ts';
+export { networkError } from './errors.ts';
 export { Firewall } from './firewall/firewall.ts';
 export { followProgram } from './kernel/follow.ts';
 export { MachineHold } from './kernel/host-lock.ts';

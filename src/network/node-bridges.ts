@@ -1,8 +1,9 @@
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
-import { messageOf, Refusal, Unavailable } from '../base/index.ts';
+import { messageOf, type RucheError } from '../base/index.ts';
 import type { NetworkFact, NodeId, TaskId } from '../model/index.ts';
-import { replaceFile } from '../os/index.ts';
+import { osError, replaceFile } from '../os/index.ts';
+import { networkError } from './errors.ts';
 import type { NodeNetworksOptions } from './node-networks-options.ts';
 import { type BridgeLeases, type BridgeSurroundings, displacedTasks, withBridges } from './plan/bridges.ts';
 
@@ -16,7 +17,7 @@ export class NodeBridges {
   readonly #path: string;
   readonly #surroundings: Surroundings;
   #leases: BridgeLeases;
-  #refusals: ReadonlyMap<TaskId, Refusal> = new Map();
+  #refusals: ReadonlyMap<TaskId, RucheError> = new Map();
   #written: string;
   #writing: Promise<void> = Promise.resolve();
 
@@ -35,7 +36,7 @@ export class NodeBridges {
       if (version !== VERSION) throw new Error(`it has format ${version}, not ${VERSION}`);
       return new NodeBridges(path, surroundings, leases);
     } catch (cause) {
-      throw new Refusal('state-unreadable', { file: path, reason: messageOf(cause), cause });
+      throw osError('state-unreadable', { file: path, reason: messageOf(cause), cause });
     }
   }
 
@@ -73,7 +74,7 @@ export class NodeBridges {
     try {
       if (text !== this.#written) await replaceFile(this.#path, text);
     } catch (cause) {
-      throw new Unavailable('agent-state-unwritten', { reason: messageOf(cause), cause });
+      throw networkError('agent-state-unwritten', { reason: messageOf(cause), cause });
     }
     this.#written = text;
   }

@@ -1,4 +1,4 @@
-import { type Cancel, messageOf, Unavailable } from '../base/index.ts';
+import { type Cancel, messageOf } from '../base/index.ts';
 import {
   type NetworkFact,
   type NetworkId,
@@ -9,23 +9,31 @@ import {
   type TaskId,
   type TaskInNetwork,
 } from '../model/index.ts';
+import { networkError } from './errors.ts';
 import { HeldNews } from './held-news.ts';
-import { JoiningTasks } from './pending-joins.ts';
 import type { Wanted } from './netd/supervisor.ts';
 import { NextLook } from './next-look.ts';
 import type { NodeNetworksOptions } from './node-networks-options.ts';
+import { JoiningTasks } from './pending-joins.ts';
+import {
+  type ContainerPlace,
+  knownNetworks,
+  namespaceOf,
+  ownEnds,
+  ownKeysIn,
+  ownTasks,
+} from './plan/build-desired-state.ts';
 import { endedConnections } from './plan/conntrack.ts';
-import { type HandedLink, handedLink, rulesFor } from './plan/engine-link.ts';
-import { type ContainerPlace, knownNetworks, namespaceOf, ownEnds, ownKeysIn, ownTasks } from './plan/build-desired-state.ts';
 import { hasLinks, hasNetworks, type KnownNetworks, type OwnTunnel } from './plan/desired-state.ts';
+import { type HandedLink, handedLink, rulesFor } from './plan/engine-link.ts';
 import { bare, sandboxOf } from './plan/names.ts';
 import { planNode, sharedPart } from './plan/plan.ts';
 import { isEncrypted } from './plan/wireguard.ts';
 import { knownWithoutNft, planWithoutNft, wholeRelay } from './plan/without-nft.ts';
 import { ClusterPorts } from './ports/ingress-ports.ts';
 import { PortClaims } from './ports/reservations.ts';
-import { onBridge, ownNetworks, type TaskPlace } from './task-sandbox.ts';
 import { TasksOfNode } from './task-allocations.ts';
+import { onBridge, ownNetworks, type TaskPlace } from './task-sandbox.ts';
 import { Troubles } from './troubles.ts';
 
 /** Between two looks at the kernel, ms: what changes in between is made together. */
@@ -193,7 +201,7 @@ export class NodeNetworks {
   /** Makes the link of the task with this address for an engine that puts it into a namespace of its own making; `device` is the task's end. */
   async handLink(address: string, device: string): Promise<Pick<HandedLink, 'gateway' | 'routes'>> {
     const link = handedLink(this.#knowledge(), address, device);
-    if (link === undefined) throw new Unavailable('task-address-unknown', { address });
+    if (link === undefined) throw networkError('task-address-unknown', { address });
     await this.#options.kernel.apply(link.stages);
     return link;
   }
@@ -266,7 +274,7 @@ export class NodeNetworks {
     try {
       const known = await this.#makeKnown();
       const { leftOut, whyLeftOut: cause } = kernel;
-      const why = new Unavailable('network-not-as-planned', { cause });
+      const why = networkError('network-not-as-planned', { cause });
       this.#troubles.noteMade(leftOut, why);
       this.#joining.refuse(({ taskId }) => leftOut.has(namespaceOf(owner, taskId)), why);
       const joined = this.#joining.takeJoined(waiting, known);
@@ -296,7 +304,7 @@ export class NodeNetworks {
   async #makeKnown(): Promise<KnownNetworks> {
     const { firewall, hold, keeper, kernel, lacksNft, tunnelKeys, watch } = this.#options;
     // A plan without nft has no sandboxes: tasks that run in them would lose their links.
-    if (lacksNft && !this.#isLeaving && (await kernel.hasSandboxes())) throw new Unavailable('nft-gone');
+    if (lacksNft && !this.#isLeaving && (await kernel.hasSandboxes())) throw networkError('nft-gone');
     await this.#restore();
     const tunnels = await tunnelKeys?.turn(ownKeysIn(this.#facts.values(), this.#nodeId));
     for (const { ID, Addresses } of ownTasks(this.#facts, this.#nodeId))
@@ -339,7 +347,7 @@ export class NodeNetworks {
     try {
       await this.#apply(known);
       tunnelKeys?.tell();
-      if (tunnels.length === 0) this.#refuseEncrypted(known, new Unavailable('wireguard-missing'));
+      if (tunnels.length === 0) this.#refuseEncrypted(known, networkError('wireguard-missing'));
       return known;
     } catch (error) {
       const before = new Set(this.#made?.tunnels?.map(({ publicKey }) => publicKey));

@@ -1,9 +1,9 @@
-import { Refusal, Unavailable } from '../base/index.ts';
 import type { PortConfig, TaskId } from '../model/index.ts';
+import { networkError } from './errors.ts';
 import { ALONE_ADDRESSES, aloneAddress } from './plan/default-bridge.ts';
 import type { OwnTasks } from './plan/desired-state.ts';
-import type { PortClaims } from './ports/reservations.ts';
 import { freePort } from './ports/port-binder.ts';
+import type { PortClaims } from './ports/reservations.ts';
 
 const MOST_TRIES = 10;
 
@@ -98,7 +98,7 @@ export class TasksOfNode implements OwnTasks {
   }
 
   #freeAddress(): string {
-    if (this.#taken.size >= ALONE_ADDRESSES) throw new Unavailable('node-addresses-taken');
+    if (this.#taken.size >= ALONE_ADDRESSES) throw networkError('node-addresses-taken');
     do this.#lastAddress = (this.#lastAddress + 1) % ALONE_ADDRESSES;
     while (this.#taken.has(aloneAddress(this.#lastAddress)));
     return aloneAddress(this.#lastAddress);
@@ -117,7 +117,7 @@ export class TasksOfNode implements OwnTasks {
       const given = { ...port, Protocol, PublishedPort: PublishedPort || (await this.#choose(Protocol)) };
       if ((await this.#claims.claim(id, [nameOf(given)])).size === 0) return given;
     }
-    throw new Refusal('host-port-taken', { port: PublishedPort, protocol: Protocol });
+    throw networkError('host-port-taken', { port: PublishedPort, protocol: Protocol });
   }
 }
 

@@ -1,7 +1,8 @@
 import { createServer } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import type { HostPort } from '../api/index.ts';
-import { assert, messageOf, Refusal } from '../base/index.ts';
+import { assert, messageOf } from '../base/index.ts';
+import { nodeError } from './errors.ts';
 
 /** Where Swarm's managers listen; what a person who names no port means. */
 const DEFAULT_PORT = 2377;
@@ -10,7 +11,7 @@ const DEFAULT_PORT = 2377;
 export function remoteAddress(remote: string): string {
   const address = withDefaultPort(remote);
   if (!isAddress(address) || /[/\s\0[\]]/.test(splitAddress(address).host))
-    throw new Refusal('remote-address-bad', { address: JSON.stringify(remote) });
+    throw nodeError('remote-address-bad', { address: JSON.stringify(remote) });
   return address;
 }
 

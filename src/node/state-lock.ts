@@ -1,7 +1,8 @@
 import { type FileHandle, mkdir, open, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { messageOf, Refusal } from '../base/index.ts';
+import { messageOf } from '../base/index.ts';
 import { tryLock } from '../os/index.ts';
+import { nodeError } from './errors.ts';
 
 /**
  * Makes this process the only daemon on a state directory, and the directory where there is none. The kernel keeps the lock with
@@ -16,7 +17,7 @@ export async function lockState(directory: string): Promise<() => Promise<void>>
     const holder = await holderOf(handle);
     // None that can be seen: it ended in this moment, or is out of sight.
     if (holder === undefined && (await locks(handle, directory))) return () => handle.close();
-    throw new Refusal('already-running', { pid: holder, directory });
+    throw nodeError('already-running', { pid: holder, directory });
   } catch (error) {
     await handle.close();
     throw error;
@@ -27,7 +28,7 @@ async function locks(handle: FileHandle, directory: string): Promise<boolean> {
   try {
     return await tryLock(handle.fd);
   } catch (cause) {
-    throw new Refusal('state-lock-unavailable', { directory, reason: messageOf(cause), cause });
+    throw nodeError('state-lock-unavailable', { directory, reason: messageOf(cause), cause });
   }
 }
 
@@ -53,6 +54,6 @@ export async function makeDirectory(path: string, { flag, mode }: { flag: string
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException; // what `mkdir` fails with
     const reason = code === 'EEXIST' || code === 'ENOTDIR' ? 'a file is in its place' : messageOf(cause);
-    throw new Refusal('directory-unusable', { path, flag, reason, cause });
+    throw nodeError('directory-unusable', { path, flag, reason, cause });
   }
 }

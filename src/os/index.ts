@@ -5,6 +5,7 @@
  */
 export { readBoot } from './boot.ts';
 export { replaceFile, syncDirectory } from './durable.ts';
+export { osError } from './errors.ts';
 export {
   type ChildProcess,
   type ChildProcessByStdio,

@@ -14,6 +14,7 @@
 export { type Configuration, isMember } from './configuration.ts';
 export type { Effects } from './effects.ts';
 export type { Entry, EntryKind, HardState, MemberId, Persisted, Position, Snapshot } from './entry.ts';
+export { raftError } from './errors.ts';
 export type { MemberChange } from './membership.ts';
 export type { ChunkMessage, Message } from './messages.ts';
 export type { PersistBatch } from './persistence.ts';

@@ -1,6 +1,6 @@
-import { Refusal, Unavailable } from '../base/index.ts';
 import { type Configuration, encodeConfiguration, isJoint, isMember, isVoter } from './configuration.ts';
 import type { MemberId } from './entry.ts';
+import { raftError } from './errors.ts';
 import { appendEntry, isActive } from './leading.ts';
 import type { Leading, Member } from './member.ts';
 import { hasQuorum } from './quorum.ts';
@@ -25,7 +25,7 @@ export function changeMembers(member: Member, leading: Leading, changes: readonl
   // A leader that changed the members before its term had a committed entry could overlook a change of the term before: two majorities that
   // do not meet (Ongaro, raft-dev, July 2015).
   const isSettled = log.committed >= Math.max(leading.startIndex, log.configurationIndex) && !isJoint(current);
-  if (!isSettled) throw new Unavailable('voters-changing');
+  if (!isSettled) throw raftError('voters-changing');
   const next = apply(current, changes);
   if (isSame(current, next)) return log.configurationIndex;
   checkNext(member, leading, next);
@@ -51,18 +51,18 @@ function isSame(one: Configuration, other: Configuration): boolean {
 /** Refuses what would leave the cluster without a majority that can be reached now, and stores what it is sent. */
 function checkNext(member: Member, leading: Leading, next: Configuration): void {
   const { log, settings } = member;
-  if (next.voters.length === 0) throw new Refusal('voters-none');
+  if (next.voters.length === 0) throw raftError('voters-none');
   for (const voter of next.voters) {
     if (isVoter(log.configuration, voter)) continue;
     const match = leading.progress.get(voter)?.match ?? 0;
     const isCaughtUp = isMember(log.configuration, voter) && match > 0 && log.committed - match <= CAUGHT_UP_ENTRIES;
-    if (!isCaughtUp) throw new Unavailable('voters-behind', { member: voter, entries: log.committed - match });
+    if (!isCaughtUp) throw raftError('voters-behind', { member: voter, entries: log.committed - match });
   }
   const takesPart = (other: MemberId) =>
     isActive(member, leading, other) && (leading.progress.get(other)?.stalledTicks ?? 0) < settings.electionTicks;
   if (hasQuorum(next, takesPart)) return;
   const silent = next.voters.filter((other) => !takesPart(other));
-  throw new Refusal('voters-loses-quorum', { silent: silent.join(', '), voters: next.voters.length });
+  throw raftError('voters-loses-quorum', { silent: silent.join(', '), voters: next.voters.length });
 }
 
 /** The configuration that a joint one leads to. */

@@ -1,10 +1,11 @@
-import { assert, type Random, Unavailable } from '../base/index.ts';
+import { assert, type Random } from '../base/index.ts';
 import { advanceCommit } from './commit.ts';
 import { dropEntries, snapshotAt } from './compaction.ts';
 import { applied, deliver } from './deliver.ts';
 import type { Effects } from './effects.ts';
 import { askBeforehand } from './election.ts';
 import type { MemberId, Persisted, Position, Snapshot } from './entry.ts';
+import { raftError } from './errors.ts';
 import { storedChunk } from './install.ts';
 import { appendEntry, sendHeartbeats } from './leading.ts';
 import { RaftLog } from './log.ts';
@@ -87,19 +88,19 @@ export class Raft {
 
   /**
    * Appends commands, all or none, and returns the place of the first. Each is committed when the entry at its index comes with that term;
-   * when one of another term comes it never will be. Throws `Unavailable`, and appended nothing: `not-leader` names the leader,
+   * when one of another term comes it never will be. Throws a retryable `RucheError`, and appended nothing: `not-leader` names the leader,
    * `leadership-moving`, `log-backlog`.
    */
   propose(commands: readonly Uint8Array[]): Position {
     assert(commands.length > 0, 'a proposal has a command');
     const member = this.#member;
     const leading = this.#leading();
-    if (leading.transfer !== undefined) throw new Unavailable('leadership-moving', { to: leading.transfer.to });
+    if (leading.transfer !== undefined) throw raftError('leadership-moving', { to: leading.transfer.to });
     const backlogBytes = Math.max(leading.uncommittedBytes, member.persistence.writingBytes);
     const limitBytes = member.settings.uncommittedBytes;
     const sizeBytes = commands.reduce((sum, command) => sum + command.length, 0);
     if (backlogBytes > 0 && backlogBytes + sizeBytes > limitBytes) {
-      throw new Unavailable('log-backlog', { backlogBytes, limitBytes });
+      throw raftError('log-backlog', { backlogBytes, limitBytes });
     }
     const index = member.log.lastIndex + 1;
     for (const command of commands) appendEntry(member, leading, 'command', command);
@@ -126,7 +127,7 @@ export class Raft {
 
   #leading(): Leading {
     const { leader, leading } = this.#member;
-    if (leading === undefined) throw new Unavailable('not-leader', { leader });
+    if (leading === undefined) throw raftError('not-leader', { leader });
     return leading;
   }
 

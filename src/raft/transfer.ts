@@ -1,5 +1,5 @@
-import { Refusal, Unavailable } from '../base/index.ts';
 import type { MemberId } from './entry.ts';
+import { raftError } from './errors.ts';
 import { isActive } from './leading.ts';
 import { type Leading, type Member, send } from './member.ts';
 
@@ -9,9 +9,9 @@ import { type Leading, type Member, send } from './member.ts';
  */
 export function startTransfer(member: Member, leading: Leading, wanted: MemberId | undefined): void {
   const to = wanted ?? chooseSuccessor(member, leading);
-  if (to === undefined) throw new Unavailable('leadership-no-successor');
+  if (to === undefined) throw raftError('leadership-no-successor');
   if (to === member.id) return;
-  if (!member.log.configuration.voters.includes(to)) throw new Refusal('leadership-not-a-voter', { member: to });
+  if (!member.log.configuration.voters.includes(to)) throw raftError('leadership-not-a-voter', { member: to });
   if (leading.transfer?.to === to) return;
   leading.transfer = { to, ticksLeft: member.settings.electionTicks, isAsked: false };
   askSuccessor(member, leading);

@@ -6,6 +6,7 @@
  */
 export { isStalled, TICK_MS } from './driver/raft-driver.ts';
 export type { MemberLane, MemberListener, MemberTransport } from './driver/transport.ts';
+export { replicationError } from './errors.ts';
 export { LinkedLog, openLinkedLog } from './ipc/client.ts';
 export { localLine } from './ipc/local-channel.ts';
 export type { StoreLine, ToLog, ToStore } from './ipc/messages.ts';

@@ -18,7 +18,7 @@ export interface SnapshotMark {
 export interface StateMachine {
   /** Replace all state by this snapshot. */
   restore(mark: SnapshotMark, chunks: AsyncIterable<Uint8Array>): Promise<void>;
-  /** Throws a `Refusal` for bytes that could not be applied. Asked before they are proposed: once in the log they can't be taken back. */
+  /** Throws a `RucheError` for bytes that could not be applied. Asked before they are proposed: once in the log they can't be taken back. */
   check(bytes: Uint8Array): void;
   /** Apply these, in order. Synchronous: a throw stops the daemon. */
   apply(entries: readonly CommittedEntry[]): void;
@@ -42,8 +42,8 @@ export interface Leadership {
 }
 
 /**
- * The replicated log. Outcomes of `propose`: resolved = committed and applied here; `Refusal`/`Unavailable` = not in the log;
- * `Unavailable('outcome-unknown')` = it may still commit, the caller must not repeat it.
+ * The replicated log. Outcomes of `propose`: resolved = committed and applied here; `RucheError`/a retryable `RucheError` = not in the log;
+ * `outcome-unknown` = it may still commit, the caller must not repeat it.
  */
 export interface ReplicatedLog {
   /**

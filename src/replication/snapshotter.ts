@@ -1,4 +1,4 @@
-import { messageOf, Refusal } from '../base/index.ts';
+import { messageOf, RucheError } from '../base/index.ts';
 import type { SnapshotMark, WriteAheadLog } from '../wal/index.ts';
 import type { StateMachine } from './replicated-log.ts';
 import type { ManagerLog } from './runtime.ts';
@@ -91,7 +91,7 @@ export class SnapshotKeeper {
       this.#hasNoRoom = false;
       onSnapshot?.();
     } catch (error) {
-      if (error instanceof Refusal && error.code === 'log-disk-full') {
+      if (error instanceof RucheError && error.code === 'log-disk-full') {
         // The log is whole without it; freeing disk space is the operator's.
         log.warn({ index: mark.index, error: messageOf(error) }, 'snapshot not written');
         this.#hasNoRoom = true;

@@ -1,7 +1,8 @@
-import { type Cancel, messageOf, Refusal } from '../base/index.ts';
+import { type Cancel, messageOf } from '../base/index.ts';
 import { type Cluster, featureLevels, levelRefusal, type RucheVersion } from '../model/index.ts';
 import type { Entry, Outcome, Store } from '../store/index.ts';
 import { checkEntry, decodeEntry, snapshotSlices } from '../store/index.ts';
+import { replicationError } from './errors.ts';
 import type { CommittedEntry, SnapshotMark, StateMachine } from './replicated-log.ts';
 import type { NextTurn } from './runtime.ts';
 
@@ -88,7 +89,7 @@ export class StoreMachine implements StateMachine {
       this.#requireLevel();
       return outcomes;
     } catch (cause) {
-      throw new Refusal('entry-not-applied', { index, term, reason: messageOf(cause), cause });
+      throw replicationError('entry-not-applied', { index, term, reason: messageOf(cause), cause });
     }
   }
 

@@ -1,6 +1,13 @@
-import { type Clock, type Random, Unavailable } from '../base/index.ts';
+import type { Clock, Random } from '../base/index.ts';
 import type { NodeId } from '../model/index.ts';
-import type { HardState, LogRecord, Recovered, SnapshotMark, WriteAheadLog } from '../wal/index.ts';
+import {
+  type HardState,
+  type LogRecord,
+  type Recovered,
+  type SnapshotMark,
+  type WriteAheadLog,
+  walError,
+} from '../wal/index.ts';
 import type { MemberTransport } from './driver/transport.ts';
 import { localLine } from './ipc/local-channel.ts';
 import type { StoreLine, ToLog, ToStore } from './ipc/messages.ts';
@@ -54,11 +61,11 @@ export class MemoryWal implements WriteAheadLog {
 
   async append(records: readonly LogRecord[], hardState?: HardState): Promise<void> {
     const { mood } = this;
-    if (mood === 'full') throw new Unavailable('log-disk-full');
+    if (mood === 'full') throw walError('log-disk-full');
     this.appends.push(records.length);
     if (mood === 'slow') await new Promise<void>((resolve) => this.#held.push(resolve));
     // Read again: the disk may have broken while the append was under way.
-    if (this.#isBroken()) throw new Unavailable('log-failed', { operation: 'sync' });
+    if (this.#isBroken()) throw walError('log-failed', { operation: 'sync' });
     for (const record of records) {
       if (record.index !== this.lastIndex + 1) throw new Error(`gap at ${record.index} after ${this.lastIndex}`);
       this.#records.push(record);
@@ -67,7 +74,7 @@ export class MemoryWal implements WriteAheadLog {
   }
 
   async reserve(): Promise<void> {
-    if (this.mood === 'full') throw new Unavailable('log-disk-full');
+    if (this.mood === 'full') throw walError('log-disk-full');
   }
 
   /** Ends the appends that are under way, well unless the disk is broken by now. */
@@ -78,8 +85,8 @@ export class MemoryWal implements WriteAheadLog {
   async writeSnapshot(mark: SnapshotMark, chunks: AsyncIterable<Uint8Array>, keepAfter: number): Promise<void> {
     const written: Uint8Array[] = [];
     for await (const chunk of chunks) written.push(chunk);
-    if (this.mood === 'full') throw new Unavailable('log-disk-full');
-    if (this.#isBroken()) throw new Unavailable('log-failed', { operation: 'snapshot' });
+    if (this.mood === 'full') throw walError('log-disk-full');
+    if (this.#isBroken()) throw walError('log-failed', { operation: 'snapshot' });
     this.#snapshot = { ...mark, chunks: written };
     this.#records = this.#records.filter(({ index }) => index > keepAfter);
     this.snapshots++;
@@ -90,7 +97,7 @@ export class MemoryWal implements WriteAheadLog {
   }
 
   async *readSnapshot(index: number): AsyncGenerator<Uint8Array> {
-    if (this.#snapshot?.index !== index) throw new Unavailable('snapshot-gone', { index });
+    if (this.#snapshot?.index !== index) throw walError('snapshot-gone', { index });
     yield* this.#snapshot.chunks;
   }
 

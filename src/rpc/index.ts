@@ -5,6 +5,7 @@
  * - Every message passes its codec, also in memory. Formats carry a version from the first byte. There is a limit on everything.
  */
 
+export { rpcError } from './errors.ts';
 export { isSameAssignment } from './protocol/assignment.ts';
 export {
   type AttachableNetwork,

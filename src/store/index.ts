@@ -38,6 +38,7 @@ export {
 } from './codec/entry.ts';
 export { checkEntry } from './codec/entry-check.ts';
 export { type HeldState, snapshotSlices } from './codec/snapshot.ts';
+export { storeError } from './errors.ts';
 export { SecondaryIndexes } from './indexes/secondary-indexes.ts';
 export { TaskIndex } from './indexes/task-index.ts';
 export { type Applied, Store } from './store.ts';

@@ -6,6 +6,7 @@
  * - Knows nothing of what its records mean.
  */
 export { type Disk, type DiskFile, DiskFull, type OpenFileOptions, type SyncPoint } from './disk.ts';
+export { walError } from './errors.ts';
 export { holdsEntries } from './key-use.ts';
 export type { HardState, LogRecord, Recovered, SealedLog, SnapshotMark, WriteAheadLog } from './log-file.ts';
 export { openNodeDisk } from './node-disk.ts';

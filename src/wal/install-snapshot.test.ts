@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { Refusal, SeededRandom } from '../base/index.ts';
+import { type RucheError, SeededRandom } from '../base/index.ts';
+import { walError } from './errors.ts';
 import type { SnapshotMark } from './log-file.ts';
 import { openLog } from './open.ts';
 import { SimulatedDisk } from './simulated/index.ts';
@@ -94,7 +95,7 @@ test('a transfer that breaks off leaves the log as it was', async () => {
   await log.append(entries(1, 12, 1));
   const broken = async function* () {
     yield Buffer.from('a');
-    throw new Refusal('log-closed');
+    throw walError('log-closed');
   };
   await expect(log.installSnapshot(state, broken())).rejects.toMatchObject({ code: 'log-closed' });
   expect(await disk.list()).not.toContain('arriving.tmp');
@@ -123,7 +124,7 @@ test('who reads a snapshot while a newer one replaces it gets it whole, or hears
     await log.writeSnapshot({ index: 2, term: 1 }, chunksOf('a', 'b'), 2);
     const replaced = log.writeSnapshot({ index: 3, term: 1 }, chunksOf('c'), 3);
     for (let turn = 0; turn < turns; turn++) await Promise.resolve();
-    const read = Array.fromAsync(log.readSnapshot(2)).then(String, (error: Refusal) => error.code);
+    const read = Array.fromAsync(log.readSnapshot(2)).then(String, (error: RucheError) => error.code);
     expect(await log.needsOlderKeys()).toBe(false);
     answers.add(await read);
     await replaced;

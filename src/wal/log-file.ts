@@ -42,8 +42,8 @@ export interface WriteAheadLog {
   /**
    * Adds records, and the hard state if given, and resolves when they are durable. Calls made while a sync is under way share
    * the next one (group commit). An index at or below the last replaces that record and all after it (Raft's conflict rule).
-   * Rejects with `log-entry-too-large` (more than 15.9 MB in one call), `Unavailable('log-disk-full')` (in both cases nothing was
-   * written and later calls may succeed) or `Unavailable('log-failed')` (the log is of no use any more; the process must end).
+   * Rejects with `log-entry-too-large` (more than 15.9 MB in one call), `log-disk-full` (in both cases nothing was
+   * written and later calls may succeed) or `log-failed` (the log is of no use any more; the process must end).
    */
   append(records: readonly LogRecord[], hardState?: HardState): Promise<void>;
   /**
@@ -64,7 +64,7 @@ export interface WriteAheadLog {
   /**
    * The same for a snapshot that another member sent: in one step it takes the place of all records, also of those after it, which are of
    * another history. Records must not be appended from the end of `chunks` on until this resolves; a hard state may. When `chunks` throws a
-   * `Refusal`, this rejects with it and the log is as before.
+   * `RucheError`, this rejects with it and the log is as before.
    */
   installSnapshot(mark: SnapshotMark, chunks: AsyncIterable<Uint8Array>): Promise<void>;
   /** The chunks of a snapshot that is there, checked as they are read, also when a newer one replaces it meanwhile. Throws `snapshot-gone`. */

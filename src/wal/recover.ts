@@ -1,6 +1,7 @@
-import { Refusal } from '../base/index.ts';
+import type { RucheError } from '../base/index.ts';
 import { decodeBatch } from './batch.ts';
 import type { Disk, DiskFile } from './disk.ts';
+import { walError } from './errors.ts';
 import {
   decodeFileHeader,
   endOfContent,
@@ -120,10 +121,10 @@ async function readSegment(
     throw damaged(name, 0, 'its header is not readable');
   }
   if (header.version > FORMAT_VERSION) {
-    throw new Refusal('log-newer-format', { file: name, version: header.version, newest: FORMAT_VERSION });
+    throw walError('log-newer-format', { file: name, version: header.version, newest: FORMAT_VERSION });
   }
   const dataKey = findKey(options.keys, header.keyId);
-  if (dataKey === undefined) throw new Refusal('log-wrong-key', { file: name });
+  if (dataKey === undefined) throw walError('log-wrong-key', { file: name });
   if (options.previous !== undefined && !Buffer.from(header.link).equals(options.previous)) {
     throw damaged(name, 0, 'the segment before it ended differently when this one was begun');
   }
@@ -167,6 +168,6 @@ async function settleEnd(file: DiskFile, bytes: Uint8Array, at: number): Promise
   await file.sync('cut');
 }
 
-function damaged(file: string, offset: number, reason: string): Refusal {
-  return new Refusal('log-damaged', { file, offset, reason });
+function damaged(file: string, offset: number, reason: string): RucheError {
+  return walError('log-damaged', { file, offset, reason });
 }

@@ -1,6 +1,7 @@
-import { assert, Refusal, Unavailable } from '../base/index.ts';
+import { assert, RucheError } from '../base/index.ts';
 import { encodeBatch, recordBytes } from './batch.ts';
 import { DiskFull } from './disk.ts';
+import { walError } from './errors.ts';
 import { MAX_FRAME_BYTES } from './frame.ts';
 import { olderKeyIsNeeded } from './key-use.ts';
 import { type HardState, type LogRecord, NO_TERM, type SealedLog, type SnapshotMark } from './log-file.ts';
@@ -73,10 +74,10 @@ export class SegmentedLog implements SealedLog {
 
   append(records: readonly LogRecord[], hardState?: HardState): Promise<void> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
-    if (this.#closed) return Promise.reject(new Unavailable('log-closed'));
+    if (this.#closed) return Promise.reject(walError('log-closed'));
     const sizeBytes = records.reduce((sum, record) => sum + recordBytes(record), 0);
     if (sizeBytes > MAX_APPEND_BYTES) {
-      return Promise.reject(new Refusal('log-entry-too-large', { sizeBytes, limitBytes: MAX_APPEND_BYTES }));
+      return Promise.reject(walError('log-entry-too-large', { sizeBytes, limitBytes: MAX_APPEND_BYTES }));
     }
     return new Promise((resolve, reject) => {
       this.#waiting.push({ records, hardState, sizeBytes, resolve, reject });
@@ -94,7 +95,7 @@ export class SegmentedLog implements SealedLog {
         for (const one of batch) one.resolve();
       } catch (error) {
         const outage =
-          error instanceof DiskFull ? new Unavailable('log-disk-full', { cause: error }) : this.#fail('write', error);
+          error instanceof DiskFull ? walError('log-disk-full', { cause: error }) : this.#fail('write', error);
         for (const one of batch) one.reject(outage);
       }
     }
@@ -166,7 +167,7 @@ export class SegmentedLog implements SealedLog {
     if (!this.#isSpareReady) this.#spare = this.#prepareSpare();
     await this.#spare;
     if (this.#failure !== undefined) throw this.#failure;
-    if (!this.#isSpareReady) throw new Unavailable('log-disk-full');
+    if (!this.#isSpareReady) throw walError('log-disk-full');
   }
 
   async #prepareSpare(): Promise<void> {
@@ -243,10 +244,10 @@ export class SegmentedLog implements SealedLog {
       await nameSnapshot(disk, writingName, mark.index);
     } catch (error) {
       const isFull = error instanceof DiskFull;
-      if (!isFull && !(error instanceof Refusal)) throw this.#fail('snapshot', error);
+      if (!isFull && !(error instanceof RucheError)) throw this.#fail('snapshot', error);
       // What there is of it holds the room that the log needs to go on.
       await disk.remove(writingName);
-      throw isFull ? new Unavailable('log-disk-full', { cause: error }) : error;
+      throw isFull ? walError('log-disk-full', { cause: error }) : error;
     } finally {
       this.#snapshotKeys.delete(writingName);
     }
@@ -266,7 +267,7 @@ export class SegmentedLog implements SealedLog {
 
   #fail(operation: string, cause: unknown): Error {
     if (this.#failure === undefined) {
-      this.#failure = new Unavailable('log-failed', { operation, cause });
+      this.#failure = walError('log-failed', { operation, cause });
       for (const one of this.#waiting.splice(0)) one.reject(this.#failure);
       this.#options.onFatal(this.#failure);
     }

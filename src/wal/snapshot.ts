@@ -1,5 +1,6 @@
-import { Refusal, Unavailable } from '../base/index.ts';
+import type { RucheError } from '../base/index.ts';
 import { type Disk, type DiskFile, openListed } from './disk.ts';
+import { walError } from './errors.ts';
 import {
   decodeFileHeader,
   encodeFileHeader,
@@ -126,16 +127,16 @@ async function* readFrames(
 ): AsyncGenerator<Uint8Array, undefined> {
   const name = snapshotName(index);
   const file = await openListed(disk, name);
-  if (file === undefined) throw new Unavailable('snapshot-gone', { index });
+  if (file === undefined) throw walError('snapshot-gone', { index });
   try {
     const header = decodeFileHeader('RUCHESNP', await file.read(0, FILE_HEADER_BYTES));
     if (header === undefined || header.sequence !== index)
       throw damagedSnapshot(index, 0, 'its header is not readable');
     if (header.version > FORMAT_VERSION) {
-      throw new Refusal('log-newer-format', { file: name, version: header.version, newest: FORMAT_VERSION });
+      throw walError('log-newer-format', { file: name, version: header.version, newest: FORMAT_VERSION });
     }
     const dataKey = findKey(keys, header.keyId);
-    if (dataKey === undefined) throw new Refusal('log-wrong-key', { file: name });
+    if (dataKey === undefined) throw walError('log-wrong-key', { file: name });
     const seed = Uint8Array.from(header.seed.subarray(0, SEED_BYTES));
     const sealer = new Sealer(dataKey, seed, 'snapshot');
     let link: Uint8Array = seed;
@@ -156,6 +157,6 @@ async function* readFrames(
   }
 }
 
-function damagedSnapshot(index: number, offset: number, reason: string): Refusal {
-  return new Refusal('log-damaged', { file: snapshotName(index), offset, reason });
+function damagedSnapshot(index: number, offset: number, reason: string): RucheError {
+  return walError('log-damaged', { file: snapshotName(index), offset, reason });
 }

@@ -4,7 +4,6 @@ import { chmodSync, cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, symlinkS
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Clock, Random } from '../../src/base/index.ts';
-import { Refusal } from '../../src/base/index.ts';
 import {
   createEmbeddedEngine,
   type EmbeddedEngine,
@@ -12,7 +11,7 @@ import {
   type ImageSource,
   type ResolvedImage,
 } from '../../src/engine/embedded/index.ts';
-import type { ContainerCreate, CreateOptions } from '../../src/engine/index.ts';
+import { type ContainerCreate, type CreateOptions, engineError } from '../../src/engine/index.ts';
 import type { ContainerId } from '../../src/model/index.ts';
 import { untilNoTrace } from './leftovers.ts';
 
@@ -103,7 +102,7 @@ export class DirectoryImages implements ImageSource {
 
   async pull(reference: string): Promise<ResolvedImage> {
     const image = await this.resolve(reference);
-    if (image === undefined) throw new Refusal('image-unknown', { name: reference });
+    if (image === undefined) throw engineError('image-unknown', { name: reference });
     return image;
   }
 

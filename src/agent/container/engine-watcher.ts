@@ -1,7 +1,8 @@
-import { type Clock, messageOf, type Random, Unavailable } from '../../base/index.ts';
+import { type Clock, messageOf, type Random } from '../../base/index.ts';
 import type { ContainerEvent, ContainerInspect, Engine } from '../../engine/index.ts';
 import { nextBackoffMs, pause, withDeadline } from '../deadline.ts';
 import type { AgentLog } from '../dependencies.ts';
+import { agentError } from '../errors.ts';
 
 const FIRST_BACKOFF_MS = 100;
 const LONGEST_BACKOFF_MS = 8000;
@@ -65,7 +66,7 @@ export class EngineFollower {
 
   /** Connects and lists again, since something seems to have been missed: `reason` says what. */
   relist(reason: string): void {
-    this.#reconnect.abort(new Unavailable('engine-relisted', { reason }));
+    this.#reconnect.abort(agentError('engine-relisted', { reason }));
   }
 
   /** One connection, to its end; gives the reason. */
@@ -94,7 +95,7 @@ export class EngineFollower {
     } catch (error) {
       return messageOf(error);
     } finally {
-      connection.abort(new Unavailable('step-cancelled', { what: 'following the engine' }));
+      connection.abort(agentError('step-cancelled', { what: 'following the engine' }));
       signal.removeEventListener('abort', stop);
     }
   }

@@ -1,4 +1,4 @@
-import { messageOf, Refusal } from '../../base/index.ts';
+import { messageOf } from '../../base/index.ts';
 import {
   expandTemplate,
   type Payload,
@@ -8,6 +8,7 @@ import {
   type TemplateContext,
 } from '../../model/index.ts';
 import type { TaskFile } from '../dependencies.ts';
+import { agentError } from '../errors.ts';
 
 /** What the files of one container are made of. */
 export interface FilesPlan {
@@ -61,7 +62,7 @@ function expanded(
   } catch (error) {
     // Errors quote the template and what it read, and end up in statuses and logs: not kept as a cause.
     const message = messageOf(error).replace(/^rpc error: .*? desc = /, '');
-    throw new Refusal('payload-not-expanded', {
+    throw agentError('payload-not-expanded', {
       kind: file.kind,
       name: file.name,
       reason: hasReadSecret && !budget.isSpent ? placeOf(message) : message,

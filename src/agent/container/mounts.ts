@@ -1,5 +1,6 @@
-import { Refusal } from '../../base/index.ts';
+import { baseError } from '../../base/index.ts';
 import type { Mount } from '../../model/index.ts';
+import { agentError } from '../errors.ts';
 
 /** The mounts of a container, or Swarm's refusal of the first that can't be (reference 8.4). */
 export function containerMounts(mounts: readonly Mount[]): readonly Mount[] {
@@ -15,23 +16,23 @@ export function bindSources(mounts: readonly Mount[]): readonly string[] {
 
 function checked(mount: Mount): Mount {
   const { Type: type, Source: source = '', Target: target = '' } = mount;
-  if (!isAbsolute(target)) throw new Refusal('mount-target-relative', { target });
+  if (!isAbsolute(target)) throw agentError('mount-target-relative', { target });
   switch (type) {
     case 'bind':
-      if (!isAbsolute(source)) throw new Refusal('mount-bind-relative', { source });
+      if (!isAbsolute(source)) throw agentError('mount-bind-relative', { source });
       return mount;
     case 'volume':
-      if (isAbsolute(source)) throw new Refusal('mount-volume-absolute', { source });
+      if (isAbsolute(source)) throw agentError('mount-volume-absolute', { source });
       return mount;
     case 'tmpfs':
-      if (source !== '') throw new Refusal('mount-tmpfs-source');
+      if (source !== '') throw agentError('mount-tmpfs-source');
       return mount;
     case 'image':
       return mount;
     case 'cluster':
-      throw new Refusal('not-built-yet', { what: `a mount of type ${type}` });
+      throw baseError('not-built-yet', { what: `a mount of type ${type}` });
     default:
-      throw new Refusal('mount-type', { type });
+      throw agentError('mount-type', { type: type ?? '' });
   }
 }
 

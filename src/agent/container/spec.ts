@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { baseError } from '../../base/index.ts';
 import type { ContainerCreate } from '../../engine/index.ts';
 import {
   type ContainerSpec,
@@ -19,6 +19,7 @@ import {
   taskDisplayName,
 } from '../../model/index.ts';
 import type { AssignedTask } from '../../rpc/index.ts';
+import { agentError } from '../errors.ts';
 import { hostConfig } from './host-config.ts';
 import { filled, filledText, present } from './optional-fields.ts';
 
@@ -32,7 +33,7 @@ export interface ContainerPlan {
 }
 
 /**
- * Plans the container of a task (reference 8.4). Pure; a spec that can't run here is a `Refusal`, with Swarm's text where Swarm
+ * Plans the container of a task (reference 8.4). Pure; a spec that can't run here is a `RucheError`, with Swarm's text where Swarm
  * has one: the task is rejected with it. The ports of its node are no part of it: who leads them there knows their numbers.
  */
 export function planContainer(task: AssignedTask, template: TaskTemplate, node: NodeDescription): ContainerPlan {
@@ -74,9 +75,9 @@ function runnableSpec(template: TaskTemplate): ContainerSpec {
   const { Spec } = template;
   const runtime = Spec.Runtime ?? 'container';
   if (Spec.ContainerSpec === undefined || (runtime !== 'container' && (runtime as string) !== ''))
-    throw new Refusal('task-runtime', { runtime });
+    throw agentError('task-runtime', { runtime });
   if (Spec.ContainerSpec.Privileges?.CredentialSpec !== undefined)
-    throw new Refusal('not-built-yet', { what: 'ContainerSpec.Privileges.CredentialSpec' });
+    throw baseError('not-built-yet', { what: 'ContainerSpec.Privileges.CredentialSpec' });
   return Spec.ContainerSpec;
 }
 

@@ -1,4 +1,4 @@
-import { type Clock, messageOf, Unavailable } from '../../base/index.ts';
+import { type Clock, isRetryable, messageOf } from '../../base/index.ts';
 import type { ContainerCreate } from '../../engine/index.ts';
 import { cleanPath, type Mount, type TaskId } from '../../model/index.ts';
 import { withDeadline } from '../deadline.ts';
@@ -49,7 +49,7 @@ function contentsOf({ payloads, log }: FileSupplyOptions, taskId: TaskId, plan: 
     return fileContents(plan, (file) => payloads.of(file));
   } catch (error) {
     // Its status says so too, but without a manager nobody sees that.
-    if (error instanceof Unavailable) log.warn({ taskId, reason: messageOf(error) }, 'task waits for a manager');
+    if (isRetryable(error)) log.warn({ taskId, reason: messageOf(error) }, 'task waits for a manager');
     throw error;
   }
 }

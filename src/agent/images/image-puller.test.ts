@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { ManualClock, Unavailable } from '../../base/index.ts';
-import type { Engine, EngineImage, PullOptions } from '../../engine/index.ts';
+import { ManualClock } from '../../base/index.ts';
+import { type Engine, type EngineImage, engineError, type PullOptions } from '../../engine/index.ts';
 import { SimulatedEngine } from '../../engine/simulated/index.ts';
+import { nodeError } from '../../node/index.ts';
 import { silentLog } from '../agent-world.ts';
 import { WorkQueue } from '../task/work-queue.ts';
 import {
@@ -84,14 +85,14 @@ describe('an image that is here', () => {
     const { clock, pulls, ensure, warned } = shelf(pulled);
     const waiting = [ensure(), ensure(), ensure()];
     await settled();
-    pulls[0]?.reject(new Unavailable('simulated-outage'));
+    pulls[0]?.reject(engineError('simulated-outage'));
     await settled();
     expect(waiting.map(({ outcome }) => outcome)).toEqual(['here', 'here', 'here']);
     expect(warned).toEqual(['pull failed']);
     clock.advance(FAILED_PULL_MEMORY_MS);
     ensure();
     await settled();
-    pulls[1]?.reject(new Unavailable('simulated-outage'));
+    pulls[1]?.reject(engineError('simulated-outage'));
     await settled();
     expect(warned).toHaveLength(2);
   });
@@ -131,7 +132,7 @@ describe('an image that is not here', () => {
     const { pulls, ensure } = shelf();
     const wait = ensure();
     await settled();
-    pulls[0]?.reject(new Unavailable('simulated-outage'));
+    pulls[0]?.reject(engineError('simulated-outage'));
     await settled();
     expect(wait.outcome).toMatch(/^No such image: app:1 \(pull: Cannot connect/);
   });
@@ -159,7 +160,7 @@ describe('an image that is not here', () => {
   test.each([
     [
       'refuses it',
-      (pull: PromiseWithResolvers<EngineImage> | undefined) => pull?.reject(new Unavailable('simulated-outage')),
+      (pull: PromiseWithResolvers<EngineImage> | undefined) => pull?.reject(engineError('simulated-outage')),
     ],
     ['is silent', () => undefined],
   ])('comes from another node when its registry %s; tasks share one fetch', async (_how, answer) => {
@@ -175,7 +176,7 @@ describe('an image that is not here', () => {
   });
 
   test('says why it did not come from a node that has it, by name and by id', async () => {
-    const failure = new Unavailable('image-not-brought', { from: 'm', to: 'n', reason: 'the disk is full' });
+    const failure = nodeError('image-not-brought', { from: 'm', to: 'n', reason: 'the disk is full' });
     const { pulls, ensure, images } = shelf(undefined, { fetch: async () => ({ isHere: false, failure }) });
     const task = ensure();
     await settled();

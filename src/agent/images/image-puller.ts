@@ -1,8 +1,9 @@
-import { type Cancel, type Clock, type Instant, messageOf, Refusal, Semaphore, Unavailable } from '../../base/index.ts';
+import { type Cancel, type Clock, type Instant, messageOf, RucheError, Semaphore } from '../../base/index.ts';
 import { type Engine, type EngineImage, type Fetched, imageIdOf } from '../../engine/index.ts';
 import type { PullCredentials } from '../../model/index.ts';
 import { withDeadline } from '../deadline.ts';
 import type { AgentLog } from '../dependencies.ts';
+import { agentError } from '../errors.ts';
 import type { WorkQueue } from '../task/work-queue.ts';
 
 /** A registry that sends nothing for so long is given up, ms. */
@@ -67,14 +68,14 @@ export class ImageShelf {
     this.#options = options;
   }
 
-  /** Resolves when the image is here. `Refusal('no-such-image')` when it can't be had, `Unavailable` when the engine is away. */
+  /** Resolves when the image is here. `no-such-image` when it can't be had, a retryable `RucheError` when the engine is away. */
   async ensure(reference: string, credentials: PullCredentials | undefined, signal: AbortSignal): Promise<void> {
     const local = await this.#find(reference, signal);
     if (local !== undefined && this.#isGoodEnough(reference)) return;
     if (isImageId(reference)) {
       const { here, transfer } = await this.#fetched(reference, signal);
       if (here !== undefined) return;
-      throw new Refusal('no-such-image', { image: reference, transfer });
+      throw agentError('no-such-image', { image: reference, transfer });
     }
     try {
       await this.#pull(reference, credentials, local, signal);
@@ -92,13 +93,13 @@ export class ImageShelf {
       const isExpected = here?.repoDigests.length === 0;
       if (!isTold) this.#options.log[isExpected ? 'info' : 'warn'](facts, 'pull failed');
       if (here === undefined)
-        throw new Refusal('no-such-image', { image: reference, reason: facts.reason, transfer, cause });
+        throw agentError('no-such-image', { image: reference, reason: facts.reason, transfer, cause });
     }
   }
 
   /** Gives up the pulls under way and resolves when they have ended; no others begin. */
   async close(): Promise<void> {
-    this.#closing.abort(new Unavailable('agent-stopped'));
+    this.#closing.abort(agentError('agent-stopped'));
     await Promise.allSettled(this.#underWay);
   }
 
@@ -183,7 +184,7 @@ export class ImageShelf {
     const onClosing = () => stop.abort(closing.reason);
     if (closing.aborted) onClosing();
     else closing.addEventListener('abort', onClosing, { once: true });
-    const stalled = () => stop.abort(new Unavailable('pull-stalled', { image: reference, timeoutMs: PULL_STALL_MS }));
+    const stalled = () => stop.abort(agentError('pull-stalled', { image: reference, timeoutMs: PULL_STALL_MS }));
     let cancel: Cancel = () => undefined;
     try {
       return await queue.run('pull', signal, () => {
@@ -248,7 +249,7 @@ async function isInTime(work: Promise<unknown>): Promise<boolean> {
     await work;
     return true;
   } catch (error) {
-    if (error instanceof Unavailable && error.code === 'deadline-passed') return false;
+    if (error instanceof RucheError && error.code === 'deadline-passed') return false;
     throw error;
   }
 }

@@ -1,6 +1,6 @@
-import { Refusal, Unavailable } from '../../base/index.ts';
 import type { Payload, PayloadFile } from '../../model/index.ts';
 import type { Assignments } from '../../rpc/index.ts';
+import { agentError } from '../errors.ts';
 
 /** The secrets and configs of this node's tasks. In memory alone: each process has to be told them. */
 export class HeldPayloads {
@@ -27,12 +27,10 @@ export class HeldPayloads {
     this.#isWhole = true;
   }
 
-  /** Throws `Unavailable` while no manager has told this process all there is, and a `Refusal` for one that is no more. */
+  /** Throws a retryable `RucheError` while no manager has told this process all there is, and a `RucheError` for one that is no more. */
   of({ kind, id, name }: PayloadFile): Payload {
     const payload = this.#payloads.get(id);
     if (payload !== undefined) return payload;
-    throw this.#isWhole
-      ? new Refusal('payload-gone', { kind, name })
-      : new Unavailable('payload-awaited', { kind, name });
+    throw this.#isWhole ? agentError('payload-gone', { kind, name }) : agentError('payload-awaited', { kind, name });
   }
 }

@@ -1,4 +1,4 @@
-import { type Clock, messageOf, type Random, Unavailable } from '../../base/index.ts';
+import { baseError, type Clock, messageOf, type Random } from '../../base/index.ts';
 import type { NodeDescription, NodeId, NodeRole, TaskId } from '../../model/index.ts';
 import type {
   AgentConnection,
@@ -12,6 +12,7 @@ import type {
 } from '../../rpc/index.ts';
 import { pause } from '../deadline.ts';
 import type { AgentLog } from '../dependencies.ts';
+import { agentError } from '../errors.ts';
 import { LogPublisher, type ReadTaskLogs } from '../logs/publisher.ts';
 import { CompleteSets } from './full-sync.ts';
 import { compareFences } from './reconcile.ts';
@@ -354,7 +355,7 @@ export class Session {
     this.#alarms.arm('answer', timeoutMs / 2, () => {
       if (this.#id !== undefined && this.#connection.arrivedBytes?.() !== before) this.#beat();
       else if (halves > 1) this.#awaitAnswer(what, timeoutMs, halves - 1);
-      else this.#end(new Unavailable('deadline-passed', { what, timeoutMs }).message);
+      else this.#end(baseError('deadline-passed', { what, timeoutMs }).message);
     });
   }
 
@@ -363,7 +364,7 @@ export class Session {
     this.#alarms.clear();
     this.#sets.end();
     this.#logs.end();
-    this.#over.abort(new Unavailable('session-lost', { reason }));
+    this.#over.abort(agentError('session-lost', { reason }));
     this.#connection.close(reason);
     this.#ended.resolve({ reason, removed, wasOpen: this.#id !== undefined });
   }

@@ -1,4 +1,5 @@
-import { type Clock, messageOf, Unavailable } from '../../base/index.ts';
+import { type Clock, messageOf } from '../../base/index.ts';
+import { networkError } from '../../network/index.ts';
 import { withDeadline } from '../deadline.ts';
 
 /** A disk that takes longer to write some kilobytes is as good as none, ms. */
@@ -27,7 +28,7 @@ export class Durability {
     );
   }
 
-  /** Resolves when they are durable; tries once more when the last write failed, then `Unavailable('agent-state-unwritten')`. */
+  /** Resolves when they are durable; tries once more when the last write failed, then `agent-state-unwritten`. */
   async reached(signal: AbortSignal): Promise<void> {
     const limit = { what: 'writing the agent state', timeoutMs: SAVE_TIMEOUT_MS, signal };
     await withDeadline(this.#clock, limit, async () => {
@@ -35,7 +36,7 @@ export class Durability {
       this.begin();
       if (await this.#saved) return;
       const cause = this.#failure;
-      throw new Unavailable('agent-state-unwritten', { reason: messageOf(cause), cause });
+      throw networkError('agent-state-unwritten', { reason: messageOf(cause), cause });
     });
   }
 }

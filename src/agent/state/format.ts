@@ -1,6 +1,7 @@
 import { crc32 } from 'node:zlib';
 import { Packr } from 'msgpackr';
-import { messageOf, Refusal } from '../../base/index.ts';
+import { messageOf, type RucheError } from '../../base/index.ts';
+import { agentError } from '../errors.ts';
 import { type AgentRecord, StateBuilder, type StateChange } from './state.ts';
 
 // file:  | "RUAG" | u8 format version | 16 seed | frames
@@ -48,14 +49,14 @@ export function* encodeBatch(seed: Uint8Array, batch: number, changes: readonly 
 }
 
 /**
- * Reads a file. A last batch that is not whole is cut. `Refusal` with `agent-state-version` or `agent-state-damaged` when the file
+ * Reads a file. A last batch that is not whole is cut. `RucheError` with `agent-state-version` or `agent-state-damaged` when the file
  * can't be trusted: damage before the last batch is none of a crash.
  */
 export function decodeState(file: Uint8Array): DecodedState {
   if (file.length < FILE_HEADER_BYTES || MAGIC.some((byte, at) => file[at] !== byte))
-    throw new Refusal('agent-state-damaged', { problem: 'it does not begin as one' });
+    throw agentError('agent-state-damaged', { problem: 'it does not begin as one' });
   const version = file[MAGIC.length];
-  if (version !== FORMAT_VERSION) throw new Refusal('agent-state-version', { version });
+  if (version !== FORMAT_VERSION) throw agentError('agent-state-version', { version: version ?? 0 });
   const builder = new StateBuilder();
   let wholeUntil = FILE_HEADER_BYTES;
   for (let batch = 1; wholeUntil < file.length; batch++) {
@@ -138,6 +139,6 @@ function withoutCredentials(change: StateChange): StateChange {
   return { ...change, templates: change.templates.map(({ Credentials: _secret, ...template }) => template) };
 }
 
-function damaged(problem: string, at: number, cause?: unknown): Refusal {
-  return new Refusal('agent-state-damaged', { problem: `at byte ${at}: ${problem}`, cause });
+function damaged(problem: string, at: number, cause?: unknown): RucheError {
+  return agentError('agent-state-damaged', { problem: `at byte ${at}: ${problem}`, cause });
 }

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { Refusal, Unavailable } from '../../base/index.ts';
-import type { ContainerInspect } from '../../engine/index.ts';
+import { type ContainerInspect, engineError } from '../../engine/index.ts';
 import type { TaskId } from '../../model/index.ts';
+import { nodeError } from '../../node/index.ts';
 import { AgentWorld, complete, task, template, worldWith } from '../agent-world.ts';
 import { portsMadeWith } from '../container/host-ports.ts';
 import { noNetwork, type TaskNetwork, type TaskPlace } from '../dependencies.ts';
@@ -62,7 +62,7 @@ test('a preparation that waits for what will not come ends when its task is not 
 
 test('a container that was started runs on though the engine refuses to show it at first', async () => {
   const world = await worldWith(['a']);
-  world.engine.failNext('inspect', new Refusal('engine-said-failed', { text: 'layer not known' }));
+  world.engine.failNext('inspect', engineError('engine-said-failed', { text: 'layer not known' }));
   await world.pass(500);
   expect(world.manager.statusOf('a')).toMatchObject({
     State: 'starting',
@@ -199,7 +199,7 @@ test('a container is told which ports of its node lead to it, also those that th
 test('a task whose link fails says why, and its container is started once there is one', async () => {
   let isBroken = true;
   const link = async () => {
-    if (isBroken) throw new Unavailable('network-program-failed', { command: 'nft', why: 'not found' });
+    if (isBroken) throw nodeError('network-program-failed', { command: 'nft', why: 'not found' });
   };
   const network = networkWith({
     prepare: async () => ({ path: '/run/netns/a', ports: [], linked: link() }),
@@ -218,7 +218,7 @@ test('a task whose link fails says why, and its container is started once there 
 test('a container that only lists show is stopped all the same', async () => {
   const world = await worldWith(['a']);
   for (let time = 0; time < 1_000; time++)
-    world.engine.failNext('inspect', new Refusal('engine-said-failed', { text: 'layer not known' }));
+    world.engine.failNext('inspect', engineError('engine-said-failed', { text: 'layer not known' }));
   await world.pass(35_000);
   expect(world.manager.stateOf('a')).toBe('running');
   world.manager.assign(complete(2, [task('a', 'shutdown')]));

@@ -1,4 +1,4 @@
-import { messageOf, Refusal, Unavailable } from '../../base/index.ts';
+import { isRetryable, messageOf, RucheError } from '../../base/index.ts';
 import type { ContainerCreate, ContainerInspect, Engine } from '../../engine/index.ts';
 import {
   type ContainerId,
@@ -19,6 +19,7 @@ import { planContainer, stopGraceMs } from '../container/spec.ts';
 import { type FileSupplyOptions, supplyFiles } from '../container/task-files.ts';
 import { withDeadline } from '../deadline.ts';
 import type { TaskNetwork, TaskPlace } from '../dependencies.ts';
+import { agentError } from '../errors.ts';
 import type { ImageShelf } from '../images/image-puller.ts';
 import { type ContainerFacts, containerFacts, createdFacts, stoppedFacts } from './container-info.ts';
 import type { StepKind } from './events.ts';
@@ -68,7 +69,7 @@ export class StepRunner {
     this.#options = options;
   }
 
-  /** The container after the step. Rejects with `Refusal` when it can't be done, `Unavailable` when it may succeed later. */
+  /** The container after the step. Rejects with `RucheError` when it can't be done, a retryable `RucheError` when it may succeed later. */
   async run(step: StepKind, subject: StepSubject, signal: AbortSignal): Promise<ContainerFacts | undefined> {
     switch (step) {
       case 'pull':
@@ -184,7 +185,7 @@ export class StepRunner {
       );
       return createdFacts(id);
     } catch (error) {
-      if (!(error instanceof Refusal) || error.code !== 'container-name-taken') throw error;
+      if (!(error instanceof RucheError) || error.code !== 'container-name-taken') throw error;
       // Names are unique for ever: a container of this task's name was made by an earlier try.
       const found = await this.#lookFor(subject, signal, name);
       if (found === undefined) throw error;
@@ -245,15 +246,15 @@ export class StepRunner {
     return inspect === undefined ? undefined : containerFacts(inspect);
   }
 
-  /** Only `Unavailable` when it fails: a refused look is no refusal of the step before it, which had its effect. */
+  /** Only a retryable `RucheError` when it fails: a refused look is no refusal of the step before it, which had its effect. */
   async #inspect(idOrName: string, signal: AbortSignal): Promise<ContainerInspect | undefined> {
     const { clock, engine } = this.#options;
     const limit = { what: `looking at container ${idOrName}`, timeoutMs: LOOK_TIMEOUT_MS, signal };
     try {
       return await withDeadline(clock, limit, (inner) => engine.inspectContainer(idOrName, inner));
     } catch (error) {
-      if (!(error instanceof Refusal) || error instanceof Unavailable) throw error;
-      throw new Unavailable('container-not-shown', { reason: messageOf(error), cause: error });
+      if (!(error instanceof RucheError) || isRetryable(error)) throw error;
+      throw agentError('container-not-shown', { reason: messageOf(error), cause: error });
     }
   }
 
@@ -315,7 +316,7 @@ export class StepRunner {
     const { hostPathExists } = this.#options;
     if (hostPathExists === undefined) return;
     for (const source of sources)
-      if (!(await hostPathExists(source))) throw new Refusal('mount-bind-missing', { source });
+      if (!(await hostPathExists(source))) throw agentError('mount-bind-missing', { source });
   }
 }
 
@@ -325,10 +326,10 @@ function networksOf({ NetworksAttachments = [] }: AssignedTask): readonly Networ
 
 function neededTemplate(task: AssignedTask, template: TaskTemplate | undefined): TaskTemplate {
   if (template !== undefined) return template;
-  throw new Refusal('task-template-missing', { taskId: task.ID, specVersion: task.SpecVersion });
+  throw agentError('task-template-missing', { taskId: task.ID, specVersion: task.SpecVersion });
 }
 
 function knownContainer(task: AssignedTask, container: ContainerFacts | undefined): ContainerFacts {
   if (container !== undefined) return container;
-  throw new Refusal('task-container-gone', { taskId: task.ID });
+  throw agentError('task-container-gone', { taskId: task.ID });
 }

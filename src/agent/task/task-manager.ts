@@ -1,10 +1,11 @@
-import { AssertionFailed, type Clock, messageOf, Refusal, Unavailable } from '../../base/index.ts';
+import { AssertionFailed, type Clock, isRetryable, messageOf, RucheError } from '../../base/index.ts';
 import type { ContainerEvent, ContainerInspect } from '../../engine/index.ts';
 import { type ContainerId, compareStates, isTerminal, type NodeId, type TaskId } from '../../model/index.ts';
 import type { AssignedTask, Assignments, Fence } from '../../rpc/index.ts';
 import { KnownContainers } from '../container/container-index.ts';
 import { Looks } from '../container/inspector.ts';
 import type { AgentLog, DataPlane, TaskFiles } from '../dependencies.ts';
+import { agentError } from '../errors.ts';
 import { HeldAssignments } from '../session/assignment-cache.ts';
 import type { HeldPayloads } from '../session/payload-cache.ts';
 import { isPlacedAnew } from '../session/reconcile.ts';
@@ -117,7 +118,7 @@ export class Worker {
     return this.#entries;
   }
 
-  /** Resolves when the assignments obeyed so far are on the disk; `Unavailable` when they can't be written. */
+  /** Resolves when the assignments obeyed so far are on the disk; a retryable `RucheError` when they can't be written. */
   durable(signal: AbortSignal): Promise<void> {
     return this.#durability.reached(signal);
   }
@@ -217,10 +218,10 @@ export class Worker {
 
   /** Ends all activity of this process; containers run on. */
   stop(): void {
-    this.#stopping.stop(new Unavailable('agent-stopped'));
+    this.#stopping.stop(agentError('agent-stopped'));
     for (const entry of this.#entries.values()) {
       entry.cancelAlarm?.();
-      entry.giveUp?.abort(new Unavailable('agent-stopped'));
+      entry.giveUp?.abort(agentError('agent-stopped'));
     }
   }
 
@@ -300,7 +301,7 @@ export class Worker {
         this.#run(entry, effect.step, effect.token);
         return;
       case 'cancel':
-        entry.giveUp?.abort(new Unavailable('step-cancelled', { what: 'a step' }));
+        entry.giveUp?.abort(agentError('step-cancelled', { what: 'a step' }));
         return;
       case 'report':
         if (!entry.machine.isRemoved) this.#reports.report(entry.task.ID, entry.machine.status, entry.isRestored);
@@ -329,9 +330,9 @@ export class Worker {
     work.then(
       (container) => this.#tell(entry, { kind: 'done', token, container }),
       (error: unknown) => {
-        if (error instanceof AssertionFailed || !(error instanceof Refusal))
+        if (error instanceof AssertionFailed || !(error instanceof RucheError))
           log.error({ taskId: task.ID, step, reason: messageOf(error), error }, 'task step broke');
-        const temporary = error instanceof Unavailable;
+        const temporary = isRetryable(error);
         this.#tell(entry, { kind: 'failed', token, text: messageOf(error), temporary });
       },
     );

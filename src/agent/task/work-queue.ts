@@ -1,4 +1,5 @@
-import { type Clock, Unavailable } from '../../base/index.ts';
+import { baseError, type Clock } from '../../base/index.ts';
+import { agentError } from '../errors.ts';
 
 /** What waits for the engine. Starting comes before creating, so that what is begun is finished first. */
 export type WorkKind = 'stop' | 'start' | 'create' | 'remove' | 'look' | 'pull';
@@ -54,7 +55,7 @@ export class WorkQueue {
     this.#stops = laneOf(limit * STOPS_PER_START);
   }
 
-  /** Runs `work` when its turn has come. Given up while it waits, it never runs: `Unavailable('step-cancelled')`. */
+  /** Runs `work` when its turn has come. Given up while it waits, it never runs: `step-cancelled`. */
   async run<T>(kind: WorkKind, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
     const lane = this.#laneOf(kind);
     await this.#turn(lane, kind, signal);
@@ -95,13 +96,13 @@ export class WorkQueue {
   #turn(lane: Lane, kind: WorkKind, signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       if (lane.urgent.size + lane.others.size >= MAX_WAITING) {
-        reject(new Unavailable('queue-full', { what: 'the container engine', limit: MAX_WAITING }));
+        reject(baseError('queue-full', { what: 'the container engine', limit: MAX_WAITING }));
         return;
       }
       const queue = kind === 'start' ? lane.urgent : lane.others;
       const onAbort = () => {
         queue.delete(waiting);
-        reject(new Unavailable('step-cancelled', { what: kind, cause: signal.reason }));
+        reject(agentError('step-cancelled', { what: kind, cause: signal.reason }));
       };
       const waiting: Waiting = {
         begin: () => {

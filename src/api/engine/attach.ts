@@ -1,9 +1,9 @@
-import { Refusal } from '../../base/index.ts';
-import type { LocalEngine, ProcessStream } from '../../engine/index.ts';
-import type { Answer } from '../http/response.ts';
+import { engineError, type LocalEngine, type ProcessStream } from '../../engine/index.ts';
+import { apiError } from '../errors.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { flag } from '../http/query.ts';
 import { streamContentType } from '../http/raw-stream.ts';
+import type { Answer } from '../http/response.ts';
 import type { Route } from '../http/router.ts';
 import { areDetachKeys } from './detach-keys.ts';
 import { processOutput } from './hijack.ts';
@@ -23,9 +23,9 @@ export async function attach(
   signal: AbortSignal,
 ): Promise<Attachment> {
   const keys = query.get('detachKeys') ?? '';
-  if (keys !== '' && !areDetachKeys(keys)) throw new Refusal('container-detach-keys-invalid', { keys });
+  if (keys !== '' && !areDetachKeys(keys)) throw apiError('container-detach-keys-invalid', { keys });
   const found = await engine.inspectContainer(id, signal);
-  if (found === undefined) throw new Refusal('api-no-such-container', { id });
+  if (found === undefined) throw engineError('api-no-such-container', { id });
   const options = {
     stdin: flag(query, 'stdin'),
     stdout: flag(query, 'stdout'),

@@ -3,13 +3,20 @@ import { type createServer, request as httpRequest } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { PassThrough, type Readable } from 'node:stream';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { Refusal, Unavailable } from '../../base/index.ts';
-import type { ContainerInspect, ExecStream, LocalEngine } from '../../engine/index.ts';
+import {
+  type ContainerInspect,
+  type ExecStream,
+  embeddedError,
+  engineError,
+  imageError,
+  type LocalEngine,
+} from '../../engine/index.ts';
 import type { ContainerId } from '../../model/index.ts';
+import { apiError } from '../errors.ts';
 import { Router } from '../http/router.ts';
 import { createHttpServer, type HttpOptions } from '../http/server.ts';
-import type { LocalImages } from './local-images.ts';
 import { createLocalPassage } from './backend.ts';
+import type { LocalImages } from './local-images.ts';
 
 type Server = ReturnType<typeof createServer>;
 let server: Server;
@@ -48,7 +55,7 @@ const running = {
 function engine(parts: Partial<LocalEngine>): LocalEngine {
   const twin: Partial<LocalEngine> = {
     findContainer: (id) => {
-      if (id !== 'c1') throw new Refusal('api-no-such-container', { id });
+      if (id !== 'c1') throw engineError('api-no-such-container', { id });
       return id as ContainerId;
     },
     inspectContainer: async (id) => (id === 'c1' ? running : undefined),
@@ -135,7 +142,7 @@ describe('a process that a client is connected to', () => {
   });
 
   test('a terminal that is gone before it got its size ends nothing: what the process wrote arrives', async () => {
-    const resize = () => Promise.reject(new Unavailable('engine-tool-failed', { tool: 'stty', why: 'no such device' }));
+    const resize = () => Promise.reject(embeddedError('engine-tool-failed', { tool: 'stty', why: 'no such device' }));
     const port = await serve({ containers: { startExec: async () => ({ ...shouting(true), resize }) } });
     const { socket, head } = await upgrade(port, '/exec/e1/start', '{"Tty":true,"ConsoleSize":[24,80]}');
     expect(head).toContain('101 UPGRADED');
@@ -174,7 +181,7 @@ describe('a process that a client is connected to', () => {
   });
 
   test('what can’t be started is an error with its status, not a stream', async () => {
-    const refusal = () => Promise.reject(new Refusal('api-no-such-exec', { id: 'e9' }));
+    const refusal = () => Promise.reject(apiError('api-no-such-exec', { id: 'e9' }));
     const port = await serve({ containers: { startExec: refusal } });
     const { head } = await upgrade(port, '/exec/e9/start', '{}');
     expect(head).toMatch(/^HTTP\/1\.1 404 /);
@@ -235,7 +242,7 @@ describe('containers', () => {
       },
       images: {
         inspect: (reference) => {
-          if (reference !== 'i1') throw new Refusal('image-unknown', { name: reference });
+          if (reference !== 'i1') throw engineError('image-unknown', { name: reference });
           return { Size: 100 };
         },
       },
@@ -361,7 +368,7 @@ describe('containers', () => {
 
   test('an image for another platform than the one that is asked for makes no container', async () => {
     const requirePlatform = (reference: string, platform: string) => {
-      throw new Refusal('image-platform-mismatch', { name: reference, wanted: platform, actual: 'linux/amd64' });
+      throw imageError('image-platform-mismatch', { name: reference, wanted: platform, actual: 'linux/amd64' });
     };
     const port = await serve({ images: { requirePlatform } });
     expect(await call(port, 'POST', '/containers/create?platform=linux/arm64', '{"Image":"a"}')).toMatchObject({
@@ -403,7 +410,7 @@ test('disk usage: older clients get the virtual sizes of images and a size of th
 
 describe('images', () => {
   async function* lines(fail: 'first' | 'later' | 'never') {
-    if (fail === 'first') throw new Refusal('api-no-such-container', { id: 'x' });
+    if (fail === 'first') throw engineError('api-no-such-container', { id: 'x' });
     yield { status: 'Pulling' };
     if (fail === 'later') throw new Error('connection lost');
     yield { status: 'done' };

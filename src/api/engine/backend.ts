@@ -1,5 +1,5 @@
-import { Refusal } from '../../base/index.ts';
 import type { ExecId, LocalEngine, ProcessStream } from '../../engine/index.ts';
+import { apiError } from '../errors.ts';
 import { Exchange } from '../http/exchange.ts';
 import { streamContentType } from '../http/raw-stream.ts';
 import { writeAnswer } from '../http/response-writer.ts';
@@ -12,11 +12,11 @@ import type { ConfigNetworkStore } from './config-networks.ts';
 import { containerRoutes } from './containers.ts';
 import { diskUsageRoutes } from './disk-usage.ts';
 import { execRoutes, readExecStart } from './exec.ts';
+import { joinConnection } from './hijack.ts';
 import { imageRoutes } from './images.ts';
 import type { LocalImages } from './local-images.ts';
 import { askLocalNetworks } from './networks.ts';
 import { readObject } from './request-body.ts';
-import { joinConnection } from './hijack.ts';
 import { unbuiltRoutes } from './unbuilt.ts';
 import { volumeRoutes } from './volumes.ts';
 
@@ -60,7 +60,7 @@ export function createLocalPassage(
     upgrades: (method, path) => method === 'POST' && (attachPath.test(path) || execStartPath.test(path)),
     serve: async (passed, response) => {
       const match = router.find(passed.method, passed.path);
-      if (match === undefined) throw new Refusal('page-not-found');
+      if (match === undefined) throw apiError('page-not-found');
       const { request, path, rawPath, apiMinor } = passed;
       const query = rawPath.includes('?') ? rawPath.slice(rawPath.indexOf('?') + 1) : '';
       const exchange = new Exchange(request, response, { path, query, apiMinor, params: match.params });

@@ -1,5 +1,5 @@
-import { Refusal } from '../../base/index.ts';
-import { acceptNetworkSpec, type NetworkSpec } from '../../model/index.ts';
+import { acceptNetworkSpec, modelError, type NetworkSpec } from '../../model/index.ts';
+import { apiError } from '../errors.ts';
 
 /** A network of settings alone, from which those take them that each node has for itself. */
 export interface ConfigNetwork {
@@ -17,11 +17,11 @@ export interface ConfigNetworkStore {
 export async function addConfigNetwork(store: ConfigNetworkStore, sent: NetworkSpec, Created: string): Promise<void> {
   const { Attachable, ConfigFrom, Ingress, Internal, Name, Scope = '' } = sent;
   if (Ingress === true || Internal === true || Attachable === true || Scope !== '')
-    throw new Refusal('network-config-operator');
-  if (ConfigFrom?.Network !== undefined) throw new Refusal('network-config-chain');
+    throw modelError('network-config-operator');
+  if (ConfigFrom?.Network !== undefined) throw modelError('network-config-chain');
   const Spec = acceptNetworkSpec({ ...sent, Driver: 'null' });
   await store.change((all) => {
-    if (all.some((one) => one.Spec.Name === Name)) throw new Refusal('network-name-taken', { name: Name });
+    if (all.some((one) => one.Spec.Name === Name)) throw apiError('network-name-taken', { name: Name ?? '' });
     return [...all, { Created, Spec }];
   });
 }

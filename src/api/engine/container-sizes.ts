@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { RucheError } from '../../base/index.ts';
 import type { ContainerListOptions, LocalEngine } from '../../engine/index.ts';
 import type { ContainerId } from '../../model/index.ts';
 import type { LocalImages } from './local-images.ts';
@@ -50,7 +50,7 @@ export class ContainerSizes {
       const image = this.#images.inspect(imageId);
       return 'Size' in image && typeof image.Size === 'number' ? image.Size : 0;
     } catch (cause) {
-      if (cause instanceof Refusal && cause.kind === 'notFound') return 0;
+      if (cause instanceof RucheError && cause.kind === 'notFound') return 0;
       throw cause;
     }
   }

@@ -1,12 +1,12 @@
-import { Refusal } from '../../base/index.ts';
-import type { ContainerInspect, LocalEngine } from '../../engine/index.ts';
+import { type ContainerInspect, engineError, type LocalEngine } from '../../engine/index.ts';
 import { type ContainerId, containerCreateSchema, SERVICE_NAME_LABEL, TASK_ID_LABEL } from '../../model/index.ts';
+import { apiError } from '../errors.ts';
 import { readDocument } from '../http/body.ts';
-import { parseFilters } from '../http/filters.ts';
-import { type Answer, empty, encodeJson, json } from '../http/response.ts';
 import { type Exchange, MAX_SPEC_BYTES } from '../http/exchange.ts';
+import { parseFilters } from '../http/filters.ts';
 import { flag } from '../http/query.ts';
 import { streamContentType } from '../http/raw-stream.ts';
+import { type Answer, empty, encodeJson, json } from '../http/response.ts';
 import type { Route } from '../http/router.ts';
 import { parseLogRequest } from '../swarm/logs/log-options.ts';
 import { containerLogFrames } from './container-log-frames.ts';
@@ -127,7 +127,7 @@ async function inspectWithSize(engine: LocalEngine, sizes: ContainerSizes, excha
 
 async function inspect(engine: LocalEngine, exchange: Exchange): Promise<ContainerInspect> {
   const found = await engine.inspectContainer(exchange.param('id'), exchange.signal);
-  if (found === undefined) throw new Refusal('api-no-such-container', { id: exchange.param('id') });
+  if (found === undefined) throw engineError('api-no-such-container', { id: exchange.param('id') });
   return found;
 }
 
@@ -141,7 +141,7 @@ async function create(
   exchange: Exchange,
 ): Promise<Answer> {
   const { Image = '', StopTimeout, ...body } = await readDocument(exchange, containerCreateSchema, MAX_SPEC_BYTES);
-  if (Image === '') throw new Refusal('container-without-image');
+  if (Image === '') throw apiError('container-without-image');
   const platform = exchange.query.get('platform') ?? '';
   if (platform !== '') images.requirePlatform(Image, platform);
   // What the engine can't do it refuses by name.
@@ -164,7 +164,7 @@ async function unpause(engine: LocalEngine, exchange: Exchange): Promise<Answer>
 
 async function start(engine: LocalEngine, exchange: Exchange): Promise<Answer> {
   const found = await inspect(engine, exchange);
-  if (found.State.Paused) throw new Refusal('container-paused', { name: found.Name.replace(/^\//, '') });
+  if (found.State.Paused) throw engineError('container-paused', { name: found.Name.replace(/^\//, '') });
   if (found.State.Running) return empty(304);
   refuseOver(found);
   await engine.startContainer(found.Id, exchange.signal);
@@ -191,7 +191,7 @@ function isOfTask({ Config }: ContainerInspect): boolean {
 function refuseOver(found: ContainerInspect): void {
   if (!isOfTask(found) || found.State.Status !== 'exited') return;
   const service = found.Config.Labels?.[SERVICE_NAME_LABEL] ?? '';
-  throw new Refusal('container-task-over', { name: found.Name.replace(/^\//, ''), service });
+  throw apiError('container-task-over', { name: found.Name.replace(/^\//, ''), service });
 }
 
 /** As in Docker, who kills hears of it when the container has ended; other signals are only sent. */
@@ -226,7 +226,7 @@ function stopDeadline(graceMs: number): AbortSignal {
 function wholeNumber(query: URLSearchParams, name: string): number | undefined {
   const text = query.get(name) ?? '';
   if (text === '') return undefined;
-  if (!/^-?\d+$/.test(text)) throw new Refusal('api-invalid-number', { name, value: text });
+  if (!/^-?\d+$/.test(text)) throw apiError('api-invalid-number', { name, value: text });
   return Number(text);
 }
 
@@ -237,7 +237,7 @@ function graceMsOf(seconds: number): number {
 
 async function remove(engine: LocalEngine, exchange: Exchange): Promise<Answer> {
   const { Id, Name, State } = await inspect(engine, exchange);
-  if (State.Running && !flag(exchange.query, 'force')) throw new Refusal('container-runs', { name: Name });
+  if (State.Running && !flag(exchange.query, 'force')) throw apiError('container-runs', { name: Name });
   if (!flag(exchange.query, 'v')) await engine.keepVolumes(Id);
   await engine.removeContainer(Id, exchange.signal);
   return empty(204);
@@ -246,7 +246,7 @@ async function remove(engine: LocalEngine, exchange: Exchange): Promise<Answer> 
 async function wait(engine: LocalEngine, exchange: Exchange): Promise<Answer> {
   const condition = exchange.query.get('condition') || 'not-running';
   if (condition !== 'not-running' && condition !== 'next-exit' && condition !== 'removed') {
-    throw new Refusal('invalid-wait-condition', { condition });
+    throw apiError('invalid-wait-condition', { condition });
   }
   const status = engine.waitContainer(idOf(engine, exchange), condition, exchange.signal);
   // The head goes out at once: a client that waits before it starts the container relies on it.
@@ -321,7 +321,7 @@ export function terminalSize(query: URLSearchParams): { readonly rows: number; r
   const read = (name: 'h' | 'w'): number => {
     const text = query.get(name) ?? '';
     const value = Number(text);
-    if (!/^[0-9]+$/.test(text) || value > 65_535) throw new Refusal('api-invalid-number', { name, value: text });
+    if (!/^[0-9]+$/.test(text) || value > 65_535) throw apiError('api-invalid-number', { name, value: text });
     return value;
   };
   return { rows: read('h'), columns: read('w') };

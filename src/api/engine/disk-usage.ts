@@ -1,5 +1,5 @@
-import { Refusal } from '../../base/index.ts';
 import type { LocalEngine } from '../../engine/index.ts';
+import { apiError } from '../errors.ts';
 import { parseFilters } from '../http/filters.ts';
 import { json } from '../http/response.ts';
 import type { Route } from '../http/router.ts';
@@ -42,7 +42,7 @@ export function diskUsageRoutes(engine: LocalEngine, images: LocalImages): reado
 function askedParts(query: URLSearchParams): readonly Part[] {
   const asked = query.getAll('type');
   const unknown = asked.find((type) => !parts.some((part) => part === type));
-  if (unknown !== undefined) throw new Refusal('disk-usage-type', { type: unknown });
+  if (unknown !== undefined) throw apiError('disk-usage-type', { type: unknown });
   return asked.length === 0 ? parts : parts.filter((part) => asked.includes(part));
 }
 

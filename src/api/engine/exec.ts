@@ -1,14 +1,14 @@
-import { Refusal } from '../../base/index.ts';
 import type { ExecCreate, ExecId, LocalEngine } from '../../engine/index.ts';
 import { execCreateSchema } from '../../model/index.ts';
+import { apiError } from '../errors.ts';
 import { readDocument } from '../http/body.ts';
-import { type Answer, empty, json } from '../http/response.ts';
 import { type Exchange, MAX_SPEC_BYTES } from '../http/exchange.ts';
+import { type Answer, empty, json } from '../http/response.ts';
 import type { Route } from '../http/router.ts';
 import { terminalSize } from './containers.ts';
 import { areDetachKeys } from './detach-keys.ts';
-import { readObject } from './request-body.ts';
 import { processOutput } from './hijack.ts';
+import { readObject } from './request-body.ts';
 
 /** Endpoints of processes that are started in a running container. A start with an upgrade is in `streams.ts`. */
 export function execRoutes(engine: LocalEngine): readonly Route[] {
@@ -27,7 +27,7 @@ export function execRoutes(engine: LocalEngine): readonly Route[] {
       path: '/exec/{id}/json',
       handle: async (exchange) => {
         const found = engine.inspectExec(execIdOf(exchange));
-        if (found === undefined) throw new Refusal('api-no-such-exec', { id: exchange.param('id') });
+        if (found === undefined) throw apiError('api-no-such-exec', { id: exchange.param('id') });
         return json(found);
       },
     },
@@ -88,8 +88,8 @@ async function readExecCreate(exchange: Exchange): Promise<ExecCreate> {
     DetachKeys: keys = '',
     ...create
   } = await readDocument(exchange, execCreateSchema, MAX_SPEC_BYTES);
-  if (Cmd.length === 0) throw new Refusal('exec-without-command');
-  if (keys !== '' && !areDetachKeys(keys)) throw new Refusal('exec-detach-keys-invalid', { keys });
+  if (Cmd.length === 0) throw apiError('exec-without-command');
+  if (keys !== '' && !areDetachKeys(keys)) throw apiError('exec-detach-keys-invalid', { keys });
   const [height = 0, width = 0] = size.map(Number);
   return { ...create, Cmd, ...(height > 0 && width > 0 && { ConsoleSize: [height, width] }) };
 }

@@ -1,8 +1,8 @@
-import { messageOf, Refusal } from '../../base/index.ts';
-import { parseFilters } from '../http/filters.ts';
-import { type Answer, empty, encodeJson, json } from '../http/response.ts';
+import { baseError, messageOf } from '../../base/index.ts';
 import type { Exchange } from '../http/exchange.ts';
+import { parseFilters } from '../http/filters.ts';
 import { flag } from '../http/query.ts';
+import { type Answer, empty, encodeJson, json } from '../http/response.ts';
 import type { Route } from '../http/router.ts';
 import { begun } from './begun.ts';
 import type { Document, LocalImages } from './local-images.ts';
@@ -99,7 +99,7 @@ function create(images: LocalImages, exchange: Exchange): Promise<Answer> {
     return progress(images.pull(withTag(fromImage, text('tag')), options));
   }
   if (text('fromSrc') !== '-')
-    throw new Refusal('not-built-yet', { what: 'importing an image from an address (docker import URL)' });
+    throw baseError('not-built-yet', { what: 'importing an image from an address (docker import URL)' });
   const options = {
     ...platform,
     ...(text('repo') !== '' && { reference: withTag(text('repo'), text('tag')) }),

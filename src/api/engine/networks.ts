@@ -1,10 +1,12 @@
 import { createHash } from 'node:crypto';
-import { Refusal } from '../../base/index.ts';
+import { baseError } from '../../base/index.ts';
+import { controlError } from '../../control/index.ts';
 import type { LocalEngine } from '../../engine/index.ts';
-import { LOCAL_BRIDGE_ID, type NetworkSpec } from '../../model/index.ts';
+import { LOCAL_BRIDGE_ID, modelError, type NetworkSpec } from '../../model/index.ts';
+import { apiError } from '../errors.ts';
 import { anyValue, type Filters, labelsMatch, parseFilters } from '../http/filters.ts';
-import { givenNetwork, type ShownNetwork } from '../swarm/networks/attached-network.ts';
 import type { NetworkQuestion } from '../ports.ts';
+import { givenNetwork, type ShownNetwork } from '../swarm/networks/attached-network.ts';
 import { addConfigNetwork, type ConfigNetwork, type ConfigNetworkStore } from './config-networks.ts';
 import { joinedNetworks, type ListedContainer } from './joined-networks.ts';
 
@@ -33,8 +35,7 @@ export async function askLocalNetworks(
 ): Promise<unknown> {
   const [, , name = '', ...more] = question.path.split('/').map(decodeURIComponent);
   const query = new URLSearchParams(question.query.slice(1));
-  if (more.length > 0)
-    throw new Refusal('not-built-yet', { what: `${more[0]}ing containers by hand (docker network)` });
+  if (more.length > 0) throw baseError('not-built-yet', { what: `${more[0]}ing containers by hand (docker network)` });
   if (question.method === 'POST')
     return name === 'prune' ? { NetworksDeleted: null } : await create(configNetworks, question);
   // Summaries have the Engine API's shape.
@@ -44,10 +45,10 @@ export async function askLocalNetworks(
   const all = [...builtIn.map(describe), ...configNetworks.all.map(describeConfig), ...ofSwarm];
   if (name === '') return listed(all, parseFilters(query));
   const network = find(all, name);
-  if (network === undefined) throw new Refusal('object-not-found', { object: 'network', id: name });
+  if (network === undefined) throw controlError('object-not-found', { object: 'network', id: name });
   if (question.method === 'DELETE') {
-    if (ofSwarm.includes(network)) throw new Refusal('worker-not-manager');
-    if (!network.ConfigOnly) throw new Refusal('network-predefined', { name: network.Name });
+    if (ofSwarm.includes(network)) throw apiError('worker-not-manager');
+    if (!network.ConfigOnly) throw apiError('network-predefined', { name: network.Name });
     return await configNetworks.change((networks) => networks.filter(({ Spec }) => Spec.Name !== network.Name));
   }
   if (network.Id === LOCAL_BRIDGE_ID)
@@ -61,13 +62,13 @@ async function create(configNetworks: ConfigNetworkStore, { body = '{}' }: Netwo
   const sent = JSON.parse(body) as NetworkSpec; // written by the API
   const { ConfigOnly, Driver = '', Name = '' } = sent;
   if (ConfigOnly === true) {
-    if (builtIn.some((one) => one.Name === Name)) throw new Refusal('network-name-taken', { name: Name });
+    if (builtIn.some((one) => one.Name === Name)) throw apiError('network-name-taken', { name: Name });
     await addConfigNetwork(configNetworks, sent, new Date().toISOString());
     return { Id: idOf(Name), Warning: '' };
   }
-  if (!knownDrivers.has(Driver)) throw new Refusal('network-driver-unknown', { name: Driver });
+  if (!knownDrivers.has(Driver)) throw modelError('network-driver-unknown', { name: Driver });
   const what = `creating networks of one machine (docker network create --driver ${Driver || 'bridge'})`;
-  throw new Refusal('not-built-yet', { what });
+  throw baseError('not-built-yet', { what });
 }
 
 function describe({ Name, Driver }: (typeof builtIn)[number]) {

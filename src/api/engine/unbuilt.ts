@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { apiError } from '../errors.ts';
 import type { Route } from '../http/router.ts';
 
 /** Endpoints of containers, images and volumes that the daemon's own engine does not serve yet: how people call what they do. */
@@ -21,6 +21,6 @@ export const unbuiltRoutes: readonly Route[] = unbuilt.map(([method, path, what]
   method,
   path,
   handle: () => {
-    throw new Refusal('engine-not-built', { what });
+    throw apiError('engine-not-built', { what });
   },
 }));

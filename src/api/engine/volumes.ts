@@ -1,11 +1,12 @@
-import { Refusal } from '../../base/index.ts';
+import { baseError } from '../../base/index.ts';
 import type { LocalVolumes } from '../../engine/index.ts';
 import { volumeCreateSchema } from '../../model/index.ts';
+import { apiError } from '../errors.ts';
 import { readDocument } from '../http/body.ts';
-import { type Filters, parseFilters } from '../http/filters.ts';
-import { type Answer, empty, json } from '../http/response.ts';
 import { type Exchange, MAX_SPEC_BYTES } from '../http/exchange.ts';
+import { type Filters, parseFilters } from '../http/filters.ts';
 import { flag } from '../http/query.ts';
+import { type Answer, empty, json } from '../http/response.ts';
 import type { Route } from '../http/router.ts';
 
 /** API 1.42 made `POST /volumes/prune` spare volumes with names, unless the filter `all` is set. */
@@ -45,7 +46,7 @@ export function volumeRoutes(volumes: LocalVolumes): readonly Route[] {
 
 async function create(volumes: LocalVolumes, exchange: Exchange): Promise<Answer> {
   const wish = await readDocument(exchange, volumeCreateSchema, MAX_SPEC_BYTES);
-  if (wish.ClusterVolumeSpec !== undefined) throw new Refusal('not-built-yet', { what: 'creating cluster volumes' });
+  if (wish.ClusterVolumeSpec !== undefined) throw baseError('not-built-yet', { what: 'creating cluster volumes' });
   const { Name: name = '', Driver: driver = '', DriverOpts: options = {}, Labels: labels = {} } = wish;
   return json(await volumes.create({ name, driver, options, labels }), 201);
 }
@@ -53,6 +54,6 @@ async function create(volumes: LocalVolumes, exchange: Exchange): Promise<Answer
 function pruneFilters({ query, apiMinor }: Exchange): Filters {
   const filters = parseFilters(query);
   if (apiMinor >= PRUNE_SPARES_NAMED) return filters;
-  if (filters.has('all')) throw new Refusal('invalid-filter', { key: 'all' });
+  if (filters.has('all')) throw apiError('invalid-filter', { key: 'all' });
   return new Map([...filters, ['all', ['true']]]);
 }

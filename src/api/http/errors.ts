@@ -1,4 +1,4 @@
-import { type ErrorKind, messageOf, Refusal } from '../../base/index.ts';
+import { type ErrorKind, messageOf, RucheError } from '../../base/index.ts';
 import type { ApiLog } from '../ports.ts';
 import { type Answer, json } from './response.ts';
 
@@ -16,7 +16,7 @@ export const statusOfKind: Readonly<Record<ErrorKind, number>> = {
 
 /** Anything thrown, as an answer. What is no refusal is a fault of ours: noted for operators, told without a stack. */
 export function answerOfError(error: unknown, log: ApiLog, where: string): Answer {
-  if (error instanceof Refusal) return json({ message: error.message }, statusOfKind[error.kind]);
+  if (error instanceof RucheError) return json({ message: error.message }, statusOfKind[error.kind]);
   log.error({ where, error }, 'api handler failed');
   return json({ message: messageOf(error) }, 500);
 }

@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { Refusal } from '../../base/index.ts';
+import { apiError } from '../errors.ts';
 
 /** A body must have arrived in whole within this time: longer holds memory for a client that may never finish. */
 export const BODY_TIMEOUT_MS = 20_000;
@@ -97,15 +97,12 @@ export class Exchange {
   readBody(limitBytes: number): Promise<Uint8Array> {
     const { request } = this;
     if (Number(request.headers['content-length'] ?? 0) > limitBytes) {
-      return Promise.reject(new Refusal('body-too-large', { limitBytes }));
+      return Promise.reject(apiError('body-too-large', { limitBytes }));
     }
     return new Promise((resolve, reject) => {
       const chunks: Buffer[] = [];
       let length = 0;
-      const timer = setTimeout(
-        () => end(new Refusal('body-too-slow', { timeoutMs: BODY_TIMEOUT_MS })),
-        BODY_TIMEOUT_MS,
-      );
+      const timer = setTimeout(() => end(apiError('body-too-slow', { timeoutMs: BODY_TIMEOUT_MS })), BODY_TIMEOUT_MS);
       const end = (error?: Error) => {
         clearTimeout(timer);
         request.removeAllListeners('data');
@@ -114,7 +111,7 @@ export class Exchange {
       };
       request.on('data', (chunk: Buffer) => {
         length += chunk.length;
-        if (length > limitBytes) end(new Refusal('body-too-large', { limitBytes }));
+        if (length > limitBytes) end(apiError('body-too-large', { limitBytes }));
         else chunks.push(chunk);
       });
       request.once('end', () => end());

@@ -1,5 +1,6 @@
-import { messageOf, Refusal } from '../../base/index.ts';
+import { messageOf, type RucheError } from '../../base/index.ts';
 import { type Json, parseJson } from '../../model/index.ts';
+import { apiError } from '../errors.ts';
 
 /** The values of each key of `?filters=`, in the order sent. A key with no values filters nothing. */
 export type Filters = ReadonlyMap<string, readonly string[]>;
@@ -19,7 +20,7 @@ export function parseFilters(query: URLSearchParams, malformed: MalformedCode = 
   const text = query.get('filters') ?? '';
   if (text === '') return none;
   if (Buffer.byteLength(text) > MAX_FILTER_BYTES) {
-    throw new Refusal(malformed, { why: `filters are longer than ${MAX_FILTER_BYTES} bytes` });
+    throw apiError(malformed, { why: `filters are longer than ${MAX_FILTER_BYTES} bytes` });
   }
   const parsed = parse(text, malformed);
   if (parsed.kind === 'null') return none;
@@ -30,7 +31,7 @@ export function parseFilters(query: URLSearchParams, malformed: MalformedCode = 
 
 /** Refuses filters by keys that the list does not know. */
 export function allowKeys(filters: Filters, ...allowed: readonly string[]): void {
-  for (const key of filters.keys()) if (!allowed.includes(key)) throw new Refusal('invalid-filter', { key });
+  for (const key of filters.keys()) if (!allowed.includes(key)) throw apiError('invalid-filter', { key });
 }
 
 /** A test of one text against all values of a key; passes everything when the key has none. */
@@ -77,14 +78,14 @@ function textOf(value: Json): string {
   return value.kind === 'string' ? value.value : '';
 }
 
-function mismatch(malformed: MalformedCode, value: Json, goType: string): Refusal {
-  return new Refusal(malformed, { why: `json: cannot unmarshal ${value.kind} into Go value of type ${goType}` });
+function mismatch(malformed: MalformedCode, value: Json, goType: string): RucheError {
+  return apiError(malformed, { why: `json: cannot unmarshal ${value.kind} into Go value of type ${goType}` });
 }
 
 function parse(text: string, malformed: MalformedCode): Json {
   try {
     return parseJson(text, 'text');
   } catch (cause) {
-    throw new Refusal(malformed, { why: messageOf(cause), cause });
+    throw apiError(malformed, { why: messageOf(cause), cause });
   }
 }

@@ -3,7 +3,8 @@ import type { IncomingMessage } from 'node:http';
 import { connect, createServer, isIP, isIPv4, type Server } from 'node:net';
 import { join } from 'node:path';
 import type { TlsOptions } from 'node:tls';
-import { messageOf, Refusal } from '../../base/index.ts';
+import { messageOf } from '../../base/index.ts';
+import { apiError } from '../errors.ts';
 import type { Gate } from './server.ts';
 
 /** Where the API is served. There is no TCP without TLS and client certificates but on loopback, by explicit flag. */
@@ -42,8 +43,8 @@ export function secureListener(listener: ApiListener): { readonly tls?: TlsOptio
     return { tls: { ...listener.tls, requestCert: true, rejectUnauthorized: true, minVersion: 'TLSv1.2' } };
   }
   const address = `${listener.host}:${listener.port}`;
-  if (listener.insecureLoopback !== true) throw new Refusal('listener-insecure', { address });
-  if (!isLoopback(listener.host)) throw new Refusal('listener-not-loopback', { address });
+  if (listener.insecureLoopback !== true) throw apiError('listener-insecure', { address });
+  if (!isLoopback(listener.host)) throw apiError('listener-not-loopback', { address });
   return { gate: loopbackGate };
 }
 
@@ -61,7 +62,7 @@ export async function refuseUnusable(listener: ApiListener): Promise<void> {
   try {
     await listen(probe, () => probe.listen({ port, host }));
   } catch (cause) {
-    throw new Refusal('listen-address-unusable', { address: `${host}:${port}`, reason: reasonOf(cause), cause });
+    throw apiError('listen-address-unusable', { address: `${host}:${port}`, reason: reasonOf(cause), cause });
   }
   await new Promise((resolve) => probe.close(resolve));
 }
@@ -104,10 +105,10 @@ export async function bind(server: Server, listener: ApiListener): Promise<() =>
  */
 export function loopbackGate(request: IncomingMessage): void {
   const { host = '', origin } = request.headers;
-  if (!isLoopback(hostOf(host))) throw new Refusal('origin-refused', { header: 'Host', value: host });
+  if (!isLoopback(hostOf(host))) throw apiError('origin-refused', { header: 'Host', value: host });
   if (origin === undefined) return;
   const url = URL.canParse(origin) ? new URL(origin) : undefined;
-  if (url === undefined || url.host !== host) throw new Refusal('origin-refused', { header: 'Origin', value: origin });
+  if (url === undefined || url.host !== host) throw apiError('origin-refused', { header: 'Origin', value: origin });
 }
 
 function hostOf(authority: string): string {
@@ -134,11 +135,11 @@ function listen(server: Server, start: () => void): Promise<void> {
 }
 
 async function refuseTakenPath(path: string): Promise<void> {
-  if (Buffer.byteLength(path) > MAX_PATH_BYTES) throw new Refusal('socket-path-long', { path, limit: MAX_PATH_BYTES });
+  if (Buffer.byteLength(path) > MAX_PATH_BYTES) throw apiError('socket-path-long', { path, limit: MAX_PATH_BYTES });
   const found = await statOf(path);
   if (found === undefined) return;
-  if (!found.isSocket()) throw new Refusal('socket-path-not-a-socket', { path });
-  if (await isServed(path)) throw new Refusal('socket-taken', { path });
+  if (!found.isSocket()) throw apiError('socket-path-not-a-socket', { path });
+  if (await isServed(path)) throw apiError('socket-taken', { path });
 }
 
 /** Removes the socket unless another process has put its own there since. */
@@ -172,5 +173,5 @@ async function groupId(group: string): Promise<number> {
     const [name, , gid] = line.split(':');
     if (name === group && gid !== undefined) return Number(gid);
   }
-  throw new Refusal('group-unknown', { group });
+  throw apiError('group-unknown', { group });
 }

@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { apiError } from '../errors.ts';
 
 /** The API versions that we speak, whatever the engine below: 1.24 is the oldest that CLI 28 falls back to, 1.51 its newest. */
 export const MIN_API_MINOR = 24;
@@ -52,8 +52,8 @@ export function apiMinorOf(version: string | undefined): number {
   if (version === undefined) return MAX_API_MINOR;
   const [major = 0, minor = 0, ...rest] = version.split('.').map((part) => Number(part === '' ? 0 : part));
   const order = major - 1 || minor - MAX_API_MINOR || (rest.some((part) => part > 0) ? 1 : 0);
-  if (order > 0) throw new Refusal('client-too-new', { version, maximum: MAX_API_VERSION });
-  if (major < 1 || minor < MIN_API_MINOR) throw new Refusal('client-too-old', { version, minimum: MIN_API_VERSION });
+  if (order > 0) throw apiError('client-too-new', { version, maximum: MAX_API_VERSION });
+  if (major < 1 || minor < MIN_API_MINOR) throw apiError('client-too-old', { version, minimum: MIN_API_VERSION });
   return minor;
 }
 
@@ -68,6 +68,6 @@ function decode(path: string): string {
   try {
     return decodeURIComponent(path);
   } catch (cause) {
-    throw new Refusal('bad-path-escape', { path, cause });
+    throw apiError('bad-path-escape', { path, cause });
   }
 }

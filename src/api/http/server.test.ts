@@ -5,15 +5,15 @@ import { connect, createServer as createNetServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { Refusal } from '../../base/index.ts';
+import { apiError } from '../errors.ts';
 import type { EnginePassage } from '../ports.ts';
-import { type Answer, json, list } from './response.ts';
 import type { Exchange } from './exchange.ts';
 import { bind } from './listeners.ts';
-import { LINGER_MS } from './socket-errors.ts';
+import { type Answer, json, list } from './response.ts';
 import { standardHeaders } from './response-writer.ts';
 import { Router } from './router.ts';
 import { ACTION_TIMEOUT_MS, createHttpServer, type HttpOptions } from './server.ts';
+import { LINGER_MS } from './socket-errors.ts';
 
 let folder = '';
 let path = '';
@@ -50,7 +50,7 @@ const router = new Router([
     method: 'GET',
     path: '/refused',
     handle: () => {
-      throw new Refusal('swarm-not-locked');
+      throw apiError('swarm-not-locked');
     },
   },
   {

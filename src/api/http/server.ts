@@ -2,16 +2,17 @@ import http, { type IncomingMessage, type Server, type ServerResponse } from 'no
 import https from 'node:https';
 import type { Duplex } from 'node:stream';
 import type { TlsOptions } from 'node:tls';
-import { Refusal, Unavailable } from '../../base/index.ts';
+import { baseError } from '../../base/index.ts';
+import { apiError } from '../errors.ts';
 import type { ApiLog, EnginePassage, TimeRequest } from '../ports.ts';
-import type { Answer, AnswerHeaders } from './response.ts';
 import { Crowd } from './connection-limiter.ts';
 import { answerOfError } from './errors.ts';
 import { Exchange } from './exchange.ts';
 import { apiMinorOf, cleanTarget, parseTarget, type Target } from './path.ts';
-import { answerClientError, destroyAfterLinger } from './socket-errors.ts';
+import type { Answer, AnswerHeaders } from './response.ts';
 import { writeAnswer } from './response-writer.ts';
 import type { RouteMatch, Router } from './router.ts';
+import { answerClientError, destroyAfterLinger } from './socket-errors.ts';
 import { refuseUpgrade, serveUpgrade } from './upgrade.ts';
 
 /** Every manager action ends within this time, as in Swarm (behaviour reference 2.1). */
@@ -31,7 +32,7 @@ const HEADERS_CHECK_MS = 5_000;
 
 const MAX_HEADER_BYTES = 64 * 1024;
 
-/** Checks a request before it is routed; throws a `Refusal`. Listeners on loopback have one. */
+/** Checks a request before it is routed; throws a `RucheError`. Listeners on loopback have one. */
 export type Gate = (request: IncomingMessage) => void;
 
 export interface HttpOptions {
@@ -88,7 +89,7 @@ export function createHttpServer(options: HttpOptions): Server {
   });
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
     crowd.engage(socket);
-    if (passage === undefined) return refuseUpgrade(socket, new Refusal('page-not-found'), options.standard);
+    if (passage === undefined) return refuseUpgrade(socket, apiError('page-not-found'), options.standard);
     return void serveUpgrade({ ...options, passage }, request, socket, head);
   });
   return server;
@@ -125,7 +126,7 @@ async function answerTo(options: HttpOptions, request: IncomingMessage, response
     const last = options.fallback.find(method, target.path);
     if (last !== undefined) return await answerRoute(request, response, target, last, options);
     if (method === 'OPTIONS') return { kind: 'empty', status: 200 };
-    throw new Refusal('page-not-found');
+    throw apiError('page-not-found');
   } catch (error) {
     // Whoever went away is told nothing, and what that broke in a handler is no fault of ours.
     if (error === alreadyAnswered || response.headersSent || response.destroyed) throw error;
@@ -157,7 +158,7 @@ function answerRoute(
 function withDeadline(answer: Promise<Answer>, exchange: Exchange, what: string): Promise<Answer> {
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => {
-      const late = new Unavailable('deadline-passed', { what, timeoutMs: ACTION_TIMEOUT_MS });
+      const late = baseError('deadline-passed', { what, timeoutMs: ACTION_TIMEOUT_MS });
       reject(late);
       exchange.cancel(late.message);
     }, ACTION_TIMEOUT_MS);

@@ -1,13 +1,14 @@
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { messageOf, Refusal } from '../../base/index.ts';
+import { messageOf, RucheError } from '../../base/index.ts';
+import { apiError } from '../errors.ts';
 import type { EnginePassage } from '../ports.ts';
-import type { AnswerHeaders } from './response.ts';
 import { statusOfKind } from './errors.ts';
 import { BODY_TIMEOUT_MS } from './exchange.ts';
 import { apiMinorOf, parseTarget } from './path.ts';
-import { endWithError } from './socket-errors.ts';
+import type { AnswerHeaders } from './response.ts';
 import type { HttpOptions } from './server.ts';
+import { endWithError } from './socket-errors.ts';
 
 /** Bodies before a raw stream are options of `exec` and `attach`. */
 const MAX_UPGRADE_BODY_BYTES = 64 * 1024;
@@ -34,7 +35,7 @@ export async function serveUpgrade(
     const passed = { request, method: request.method ?? 'POST', path, rawPath, query, apiMinor, signal };
     await options.passage.serveUpgrade(passed, body, socket, rest);
   } catch (error) {
-    if (error instanceof Refusal) return refuseUpgrade(socket, error, options.standard);
+    if (error instanceof RucheError) return refuseUpgrade(socket, error, options.standard);
     options.log.error({ url: request.url, error }, 'api stream failed');
     refuseUpgrade(socket, error, options.standard);
   }
@@ -43,7 +44,7 @@ export async function serveUpgrade(
 /** Answers a request for a raw stream with an error, by hand: its socket has left HTTP. */
 export function refuseUpgrade(socket: Duplex, error: unknown, standard: AnswerHeaders): void {
   if (socket.destroyed) return;
-  const status = error instanceof Refusal ? statusOfKind[error.kind] : 500;
+  const status = error instanceof RucheError ? statusOfKind[error.kind] : 500;
   const reason = status === 404 ? 'Not Found' : 'Error';
   endWithError(socket, { status: `${status} ${reason}`, message: messageOf(error) }, standard);
 }
@@ -54,9 +55,9 @@ async function readUpgradeBody(
   socket: Duplex,
   head: Buffer,
 ): Promise<{ readonly body: Buffer; readonly rest: Buffer }> {
-  if (request.headers['transfer-encoding'] !== undefined) throw new Refusal('upgrade-body-chunked');
+  if (request.headers['transfer-encoding'] !== undefined) throw apiError('upgrade-body-chunked');
   const length = Number(request.headers['content-length'] ?? 0);
-  if (length > MAX_UPGRADE_BODY_BYTES) throw new Refusal('body-too-large', { limitBytes: MAX_UPGRADE_BODY_BYTES });
+  if (length > MAX_UPGRADE_BODY_BYTES) throw apiError('body-too-large', { limitBytes: MAX_UPGRADE_BODY_BYTES });
   let bytes = head;
   while (bytes.length < length) bytes = Buffer.concat([bytes, await nextChunk(socket)]);
   return { body: bytes.subarray(0, length), rest: bytes.subarray(length) };
@@ -66,7 +67,7 @@ function nextChunk(socket: Duplex): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => {
       end();
-      reject(new Refusal('body-too-slow', { timeoutMs: BODY_TIMEOUT_MS }));
+      reject(apiError('body-too-slow', { timeoutMs: BODY_TIMEOUT_MS }));
     }, BODY_TIMEOUT_MS);
     const end = () => {
       clearTimeout(timer);

@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { baseError } from '../../base/index.ts';
 import {
   containerCreateFields,
   type FieldRule,
@@ -9,6 +9,7 @@ import {
   refuseNewerFields,
   versionText,
 } from '../../engine/docker/index.ts';
+import { engineError } from '../../engine/index.ts';
 import { encodeJson } from '../../model/index.ts';
 import { type Crossing, clientAloneHas, isNewerClient } from './translation.ts';
 
@@ -37,7 +38,7 @@ export function crossBody(crossing: Crossing, body: Buffer): Buffer {
   if (parsed === undefined) return body;
   // Those are the swarm's, and the engine is in none.
   if (isVolumeCreate(crossing) && !isZero(memberOf(parsed, 'ClusterVolumeSpec')))
-    throw new Refusal('not-built-yet', { what: 'creating cluster volumes' });
+    throw baseError('not-built-yet', { what: 'creating cluster volumes' });
   if (!isNewerClient(crossing)) return body;
   refuseNewerFields(parsed, bodyRules[routeName(crossing)] ?? [], crossing.engine);
   if (routeName(crossing) !== 'POST /containers/create' || !clientAloneHas(crossing, ENDPOINT_MAC_ADDRESS)) return body;
@@ -65,7 +66,7 @@ function withContainerMacAddress(parsed: unknown, crossing: Crossing): Buffer | 
   const addressed = Object.values(endpoints).filter((endpoint) => !isZero(memberOf(endpoint, 'MacAddress')));
   if (addressed.length === 0) return undefined;
   if (addressed.length > 1 || Object.keys(endpoints).length > 1) {
-    throw new Refusal('engine-field-too-old', {
+    throw engineError('engine-field-too-old', {
       field: 'NetworkingConfig.EndpointsConfig{}.MacAddress of one of several endpoints',
       needs: versionText(ENDPOINT_MAC_ADDRESS),
       has: versionText(crossing.engine),

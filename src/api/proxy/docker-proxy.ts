@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { addAbortSignal, type Duplex, type Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { Refusal, Unavailable } from '../../base/index.ts';
+import { isRetryable } from '../../base/index.ts';
 import {
   defaultProbing,
   type EngineConnection,
@@ -11,19 +11,21 @@ import {
   versionText,
   whileAlive,
 } from '../../engine/docker/index.ts';
+import { engineError } from '../../engine/index.ts';
+import { apiError } from '../errors.ts';
 import { Exchange } from '../http/exchange.ts';
 import type { EnginePassage, PassageRequest } from '../ports.ts';
-import { crossAnswer, hasAnswerRules } from './response-rules.ts';
 import { crossBody, hasBodyRules } from './body-rules.ts';
 import { resize, resizeAfterStart } from './console-size.ts';
-import { type Crossing, engineMinorFor } from './translation.ts';
+import { type NameServerFor, onNetworks } from './container-dns.ts';
 import { answerHeaders, headText, requestHeaders, upgradeHeaders } from './headers.ts';
 import { askNetworks } from './networks.ts';
-import { type NameServerFor, onNetworks } from './container-dns.ts';
 import { crossQuery } from './query-rules.ts';
 import { relay } from './relay.ts';
+import { crossAnswer, hasAnswerRules } from './response-rules.ts';
 import { findHandedRoute, isHandedOver } from './routes.ts';
 import { bridgedStreamType } from './stream-type.ts';
+import { type Crossing, engineMinorFor } from './translation.ts';
 
 /** A container's or commit's options, which must be read whole before they can cross; Docker's own bound is 4 MiB of JSON. */
 const MAX_OPTIONS_BYTES = 4 * 1024 * 1024;
@@ -57,7 +59,7 @@ async function forgettingVersions<T>(connection: EngineConnection, work: () => P
   try {
     return await work();
   } catch (error) {
-    if (error instanceof Unavailable) connection.forgetVersions();
+    if (isRetryable(error)) connection.forgetVersions();
     throw error;
   }
 }
@@ -141,7 +143,7 @@ async function passOn(
     // The client gave up: nobody is left to be told.
     if (signal.aborted || (cause instanceof Error && 'code' in cause && cause.code === 'ERR_STREAM_PREMATURE_CLOSE'))
       return;
-    throw new Unavailable('engine-connection-lost', { address: connection.address, why: 'within an answer', cause });
+    throw engineError('engine-connection-lost', { address: connection.address, why: 'within an answer', cause });
   }
 }
 
@@ -189,7 +191,7 @@ function answerPlainly(response: IncomingMessage, text: string, socket: Duplex):
 
 async function crossingOf(connection: EngineConnection, passed: PassageRequest): Promise<Crossing> {
   const route = findHandedRoute(passed.method, passed.path);
-  if (route === undefined) throw new Refusal('page-not-found');
+  if (route === undefined) throw apiError('page-not-found');
   const versions = await connection.versions(passed.signal);
   return { route, client: passed.apiMinor, engine: engineMinorFor(passed.apiMinor, versions) };
 }

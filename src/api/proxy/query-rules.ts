@@ -1,5 +1,7 @@
-import { Refusal } from '../../base/index.ts';
+import type { RucheError } from '../../base/index.ts';
 import { versionText } from '../../engine/docker/index.ts';
+import { engineError } from '../../engine/index.ts';
+import { apiError } from '../errors.ts';
 import { type Crossing, clientAloneHas, engineAloneHas } from './translation.ts';
 
 /** Parameters of queries that engines below `needs` would ignore. From the Engine API's version history. */
@@ -65,7 +67,7 @@ function crossVolumePrune(crossing: Crossing, sent: URLSearchParams, query: stri
   }
   const { all, ...others } = filters;
   if (!valuesOf(all).some((value) => ['1', 'true', 't', 'T', 'TRUE', 'True'].includes(value))) {
-    throw new Refusal('engine-volume-prune-anonymous', {
+    throw apiError('engine-volume-prune-anonymous', {
       needs: versionText(PRUNE_SPARES_NAMED),
       has: versionText(crossing.engine),
     });
@@ -94,6 +96,6 @@ function valuesOf(filter: unknown): readonly string[] {
   return typeof filter === 'object' && filter !== null ? Object.keys(filter) : [];
 }
 
-function tooOld(field: string, needs: number, { engine }: Crossing): Refusal {
-  return new Refusal('engine-field-too-old', { field, needs: versionText(needs), has: versionText(engine) });
+function tooOld(field: string, needs: number, { engine }: Crossing): RucheError {
+  return engineError('engine-field-too-old', { field, needs: versionText(needs), has: versionText(engine) });
 }

@@ -1,6 +1,7 @@
-import { Refusal } from '../../base/index.ts';
+import { controlError } from '../../control/index.ts';
 import { kinds, nameOf, taskDisplayName } from '../../model/index.ts';
 import type { TableName, Tables, View } from '../../store/index.ts';
+import { apiError } from '../errors.ts';
 
 /**
  * The object that a client means by `id` (behaviour reference 1.3): exact id, then exact name, then id prefix. Names compare with
@@ -36,7 +37,7 @@ function tasksNamed(view: View, name: string): readonly Tables['task'][] {
 
 function only<T>(object: string, id: string, found: readonly T[]): T {
   const [first] = found;
-  if (first === undefined) throw new Refusal('object-not-found', { object, id });
-  if (found.length > 1) throw new Refusal('object-ambiguous', { object, id, matches: found.length });
+  if (first === undefined) throw controlError('object-not-found', { object, id });
+  if (found.length > 1) throw apiError('object-ambiguous', { object, id, matches: found.length });
   return first;
 }

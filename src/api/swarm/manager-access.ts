@@ -1,5 +1,7 @@
-import { type Instant, Refusal } from '../../base/index.ts';
-import type { Outcome, Transaction, View } from '../../store/index.ts';
+import type { Instant } from '../../base/index.ts';
+import { modelError } from '../../model/index.ts';
+import { type Outcome, storeError, type Transaction, type View } from '../../store/index.ts';
+import { apiError } from '../errors.ts';
 import type { ManagerPort, SwarmControl } from '../ports.ts';
 
 /** A write that lost against another one is decided again on the new state this often before the client is told. */
@@ -12,17 +14,17 @@ export function managerOf(swarm: SwarmControl): ManagerPort {
   const membership = swarm.membership();
   switch (membership.kind) {
     case 'inactive':
-      throw new Refusal('not-a-manager');
+      throw apiError('not-a-manager');
     case 'locked':
-      throw new Refusal('swarm-locked');
+      throw modelError('swarm-locked');
     case 'pending':
       // A worker that looks for its managers is no manager that is being prepared.
-      throw new Refusal(membership.isManager === false ? 'worker-not-manager' : 'manager-not-ready');
+      throw apiError(membership.isManager === false ? 'worker-not-manager' : 'manager-not-ready');
     case 'error':
-      if (membership.certificatesExpired === true) throw new Refusal('swarm-certificates-expired');
-      throw new Refusal('swarm-state-unusable', { reason: membership.error });
+      if (membership.certificatesExpired === true) throw apiError('swarm-certificates-expired');
+      throw apiError('swarm-state-unusable', { reason: membership.error });
     case 'active':
-      throw new Refusal(membership.role === 'worker' ? 'worker-not-manager' : 'manager-not-ready');
+      throw apiError(membership.role === 'worker' ? 'worker-not-manager' : 'manager-not-ready');
   }
 }
 
@@ -49,7 +51,7 @@ export async function commit(
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
     const outcome = await manager.update(build, signal);
     if (outcome.applied) return outcome;
-    if (outcome.failed.kind === 'version') throw new Refusal('update-out-of-sequence');
+    if (outcome.failed.kind === 'version') throw apiError('update-out-of-sequence');
   }
-  throw new Refusal('changed-meanwhile', { object: what });
+  throw storeError('changed-meanwhile', { object: what });
 }

@@ -1,8 +1,8 @@
-import { Refusal } from '../../base/index.ts';
 import { demotionConditions } from '../../control/index.ts';
 import type { Node, NodeSpec } from '../../model/index.ts';
 import { acceptNodeSpec } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
+import { apiError } from '../errors.ts';
 
 /**
  * What an update of a node's spec writes. `version` is the client's: the store refuses it when it is not the node's. Swarm resets
@@ -10,7 +10,7 @@ import type { Transaction, View } from '../../store/index.ts';
  */
 export function nodeUpdate(view: View, node: Node, sent: NodeSpec, version: number): Transaction {
   const spec = acceptNodeSpec(sent);
-  if (version !== node.Version.Index) throw new Refusal('update-out-of-sequence');
+  if (version !== node.Version.Index) throw apiError('update-out-of-sequence');
   const conditions = node.Spec.Role === 'manager' && spec.Role === 'worker' ? demotionConditions(view, node) : [];
   const Internal = { ...node.Internal, Membership: 'pending' as const };
   return {

@@ -1,6 +1,6 @@
-import { Refusal } from '../../base/index.ts';
 import { nodeRemoval } from '../../control/index.ts';
 import { type Node, type NodeSpec, nameOf, nodeSpecSchema } from '../../model/index.ts';
+import { apiError } from '../errors.ts';
 import { readDocument } from '../http/body.ts';
 import { type Exchange, MAX_SPEC_BYTES } from '../http/exchange.ts';
 import { allowKeys, anyValue, type Filters, labelsMatch, parseFilters } from '../http/filters.ts';
@@ -71,6 +71,6 @@ function nodeFilter(filters: Filters): (node: Node) => boolean {
 
 function requireWords(filters: Filters, key: string, words: readonly string[]): void {
   for (const value of filters.get(key) ?? []) {
-    if (!words.includes(value.toLowerCase())) throw new Refusal('invalid-filter-value', { key, value });
+    if (!words.includes(value.toLowerCase())) throw apiError('invalid-filter-value', { key, value });
   }
 }

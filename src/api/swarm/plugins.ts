@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { apiError } from '../errors.ts';
 import { json } from '../http/response.ts';
 import type { Route } from '../http/router.ts';
 
@@ -12,7 +12,7 @@ export const pluginRoutes: readonly Route[] = [
     method: 'GET',
     path: '/plugins/{name:.*}/json',
     handle: (exchange) => {
-      throw new Refusal('plugin-unknown', { name: exchange.param('name') });
+      throw apiError('plugin-unknown', { name: exchange.param('name') });
     },
   },
 ];

@@ -1,4 +1,3 @@
-import { Refusal } from '../../base/index.ts';
 import {
   acceptConfigSpec,
   acceptSecretSpec,
@@ -18,6 +17,7 @@ import {
   timestamp,
 } from '../../model/index.ts';
 import type { Change } from '../../store/index.ts';
+import { apiError } from '../errors.ts';
 import { readDocument } from '../http/body.ts';
 import { type Exchange, MAX_DATA_BODY_BYTES } from '../http/exchange.ts';
 import { allowKeys, anyValue, labelsMatch, parseFilters } from '../http/filters.ts';
@@ -67,7 +67,7 @@ async function createData(ports: ApiPorts, exchange: Exchange, table: PayloadKin
   const { Name: name = '' } = Spec;
   const id = newId(ports.random);
   await commit(ports.swarm, exchange.signal, `the ${table}`, (view, now) => {
-    if (view.byName(table, name).length > 0) throw new Refusal('payload-name-taken', { object: table, name });
+    if (view.byName(table, name).length > 0) throw apiError('payload-name-taken', { object: table, name });
     const meta = { Version: { Index: 0 }, CreatedAt: timestamp(now), UpdatedAt: timestamp(now) };
     const object: Secret | Config =
       table === 'secret'
@@ -90,7 +90,7 @@ async function updateData(ports: ApiPorts, exchange: Exchange, table: PayloadKin
   await commit(ports.swarm, exchange.signal, `the ${table}`, (view) => {
     const stored = findObject(view, table, exchange.param('id'));
     checkOnlyLabels({ ...stored.Spec, Data: payloadOf(stored).Data }, sent);
-    if (index !== stored.Version.Index) throw new Refusal('update-out-of-sequence');
+    if (index !== stored.Version.Index) throw apiError('update-out-of-sequence');
     const { Labels: _before, ...kept } = stored.Spec;
     const Spec = { ...kept, ...(sent.Labels && { Labels: sent.Labels }) };
     return {

@@ -1,11 +1,11 @@
-import { Unavailable } from '../../base/index.ts';
+import { storeError } from '../../store/index.ts';
+import type { Exchange } from '../http/exchange.ts';
 import type { Answer } from '../http/response.ts';
 import { json } from '../http/response.ts';
-import type { Exchange } from '../http/exchange.ts';
 import type { Route } from '../http/router.ts';
 import type { ApiPorts, SwarmMembership } from '../ports.ts';
-import { type Shown, showCluster } from './representation.ts';
 import { brakeWarnings } from './brake-warning.ts';
+import { type Shown, showCluster } from './representation.ts';
 
 const twoManagers =
   'WARNING: Running Swarm in a two-manager configuration. This configuration provides\n' +
@@ -75,7 +75,7 @@ function activeInfo(
     ...own,
     ControlAvailable: true,
     // What is told of the swarm is as this manager knew it last.
-    ...(manager.leader() === undefined && { Error: new Unavailable('no-leader').message }),
+    ...(manager.leader() === undefined && { Error: storeError('no-leader').message }),
     Nodes: view.count('node'),
     Managers: managers,
     ...(cluster && { Cluster: showCluster(cluster, apiMinor) }),

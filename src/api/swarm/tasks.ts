@@ -1,14 +1,14 @@
-import { Refusal } from '../../base/index.ts';
 import { type Task, taskStateOrder } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
+import { apiError } from '../errors.ts';
+import type { Exchange } from '../http/exchange.ts';
 import { allowKeys, anyValue, type Filters, labelsMatch, parseFilters } from '../http/filters.ts';
 import { type Answer, json, list } from '../http/response.ts';
-import type { Exchange } from '../http/exchange.ts';
 import type { Route } from '../http/router.ts';
-import { keptPorts, withKeptPorts } from './port-conflicts.ts';
+import type { ApiPorts } from '../ports.ts';
 import { findObject, taskName } from './lookup.ts';
 import { freshView, managerOf } from './manager-access.ts';
-import type { ApiPorts } from '../ports.ts';
+import { keptPorts, withKeptPorts } from './port-conflicts.ts';
 import { showTask } from './representation.ts';
 import { isUpToDate } from './up-to-date.ts';
 
@@ -91,7 +91,7 @@ function startsWithAny(text: string, prefixes: readonly string[]): boolean {
 function stateWord(value: string): string {
   const state = value.toLowerCase();
   if (!Object.hasOwn(taskStateOrder, state)) {
-    throw new Refusal('invalid-filter-value', { key: 'desired-state', value });
+    throw apiError('invalid-filter-value', { key: 'desired-state', value });
   }
   return state;
 }

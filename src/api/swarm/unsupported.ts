@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { baseError } from '../../base/index.ts';
 import type { Route } from '../http/router.ts';
 
 /** Parts of the Engine API that exist but are not built: refused by name, where an unknown path is 404 `page not found`. */
@@ -32,7 +32,7 @@ export function unbuiltRoutes(): readonly Route[] {
         method,
         path,
         handle: () => {
-          throw new Refusal('not-built-yet', { what });
+          throw baseError('not-built-yet', { what });
         },
       }),
     ),

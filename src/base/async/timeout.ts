@@ -1,5 +1,5 @@
 import type { Clock } from '../clock.ts';
-import { Unavailable } from '../errors/index.ts';
+import { baseError } from '../errors.ts';
 
 export interface TimeoutOptions {
   readonly timeoutMs: number;
@@ -71,7 +71,7 @@ function startDeadline(
   };
   const forwardAbort = (): void => abort(abortError === undefined ? signal?.reason : abortError(signal?.reason));
   const cancelTimer = clock.after(timeoutMs, () =>
-    abort(typeof what === 'string' ? new Unavailable('deadline-passed', { what, timeoutMs }) : what()),
+    abort(typeof what === 'string' ? baseError('deadline-passed', { what, timeoutMs }) : what()),
   );
   if (signal?.aborted) forwardAbort();
   else signal?.addEventListener('abort', forwardAbort, { once: true });

@@ -1,6 +1,6 @@
-import { Refusal } from '../../base/index.ts';
 import type { Node, NodeId } from '../../model/index.ts';
 import type { Precondition, Transaction, View } from '../../store/index.ts';
+import { controlError } from '../errors.ts';
 
 /**
  * What must hold for a manager to become a worker: the managers that the others rest on are what they are now. Refuses for the last one, and
@@ -8,11 +8,11 @@ import type { Precondition, Transaction, View } from '../../store/index.ts';
  */
 export function demotionConditions(view: View, node: Node): readonly Precondition[] {
   const others = [...view.list('node')].filter(({ ID, Spec }) => ID !== node.ID && Spec.Role === 'manager');
-  if (others.length === 0) throw new Refusal('node-demote-last-manager');
+  if (others.length === 0) throw controlError('node-demote-last-manager');
   // Who joins has no say yet.
   const voters = others.filter(({ ManagerStatus }) => (ManagerStatus?.Reachability ?? 'unknown') !== 'unknown');
   const reachable = voters.filter(({ ManagerStatus }) => ManagerStatus?.Reachability === 'reachable').length;
-  if (reachable < Math.floor(voters.length / 2) + 1) throw new Refusal('node-demote-loses-quorum');
+  if (reachable < Math.floor(voters.length / 2) + 1) throw controlError('node-demote-loses-quorum');
   return voters.map(({ ID, Internal }) => ({
     kind: 'revision',
     table: 'node',

@@ -1,7 +1,8 @@
-import { type Instant, Refusal } from '../../base/index.ts';
+import type { Instant } from '../../base/index.ts';
 import type { Node } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import { restOf } from '../allocator/index.ts';
+import { controlError } from '../errors.ts';
 
 /**
  * Takes a node off the cluster; its addresses go to rest. Refuses managers, and nodes that are not down unless forced. Its tasks, as
@@ -9,8 +10,8 @@ import { restOf } from '../allocator/index.ts';
  */
 export function nodeRemoval(view: View, node: Node, isForced: boolean, now: Instant): Transaction {
   if (node.ManagerStatus !== undefined || node.Internal.Role === 'manager')
-    throw new Refusal('node-is-manager', { id: node.ID });
-  if (!isForced && node.Status.State !== 'down') throw new Refusal('node-not-down', { id: node.ID });
+    throw controlError('node-is-manager', { id: node.ID });
+  if (!isForced && node.Status.State !== 'down') throw controlError('node-not-down', { id: node.ID });
   const rests = restOf(view, node.Internal.Attachments ?? [], now);
   const noted = noteFormerManager(view, node, now);
   const unchanged = { kind: 'revision', table: 'node', id: node.ID, revision: node.Internal.Revision } as const;

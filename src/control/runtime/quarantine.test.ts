@@ -6,15 +6,15 @@ import { allocateLoop } from '../allocator/index.ts';
 import { enforceLoop } from '../enforcer/index.ts';
 import { globalLoop } from '../global/index.ts';
 import { globalJobLoop, replicatedJobLoop } from '../jobs/index.ts';
-import type { Loop, Quarantined } from './loop.ts';
 import { serviceLoops } from '../loops.ts';
 import { orphanLoop } from '../orphan/index.ts';
 import { reapLoop } from '../reaper/index.ts';
 import { replicateLoop } from '../replicated/index.ts';
 import { restartLoop } from '../restart/index.ts';
 import { scheduleLoop } from '../scheduler/index.ts';
-import { takeAll } from './steps.ts';
 import { updateLoop } from '../update/index.ts';
+import type { Loop, Quarantined } from './loop.ts';
+import { takeAll } from './steps.ts';
 import { QUARANTINE_MS } from './worklist.ts';
 
 const DAY = 24 * 3_600_000;
@@ -179,7 +179,7 @@ describe.each(begins)('an object about which an assertion fails, found by %s', (
     expect(loop.name).toBe(name);
     begin(loop, broken(store, tried));
     const first = acts(loop, broken(store, tried), NOW);
-    expect(first.reports).toMatchObject([{ loop: name, error: { facts: { id: bad } }, until: NOW + QUARANTINE_MS }]);
+    expect(first.reports).toMatchObject([{ loop: name, error: { params: { id: bad } }, until: NOW + QUARANTINE_MS }]);
     expect(first.decided).toContain(`"${good}"`);
     expect(loop.nextDeadline()).toBe(NOW + QUARANTINE_MS);
     // Before its time nobody looks at it again; then it is tried as any other.

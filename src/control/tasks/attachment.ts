@@ -1,4 +1,4 @@
-import { type Instant, type Random, Refusal } from '../../base/index.ts';
+import type { Instant, Random } from '../../base/index.ts';
 import {
   compareStates,
   equalCanonical,
@@ -15,6 +15,7 @@ import {
   type TaskId,
 } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
+import { controlError } from '../errors.ts';
 import { timestampOf } from './now.ts';
 import { desire, observe, replaceTask } from './write.ts';
 
@@ -30,7 +31,7 @@ export interface AttachmentRequest {
 export function refuseUnattachable(network: Network): void {
   const name = network.Spec.Name ?? network.ID;
   if (!isClusterWide(network.Spec) || network.Spec.Attachable !== true)
-    throw new Refusal('network-not-attachable', { name });
+    throw controlError('network-not-attachable', { name });
 }
 
 /** An address that the network does not have can't be waited for. */
@@ -40,7 +41,7 @@ function refuseForeign({ Allocated }: Network, address: string): void {
     ({ Subnet = '', IPRange = '' }) => parsePrefix(IPRange || Subnet) ?? [],
   );
   if (wanted === undefined || !subnets.some((subnet) => overlaps(subnet, wanted)))
-    throw new Refusal('address-outside-subnets', { address });
+    throw controlError('address-outside-subnets', { address });
 }
 
 /** The task that stands for the container; the allocator gives it its addresses. */
@@ -50,7 +51,7 @@ export function attach(
   { now, random }: { readonly now: Instant; readonly random: Random },
 ): { readonly taskId: TaskId; readonly transaction: Transaction } {
   const network = view.get('network', id);
-  if (network === undefined) throw new Refusal('object-not-found', { object: 'network', id });
+  if (network === undefined) throw controlError('object-not-found', { object: 'network', id });
   refuseUnattachable(network);
   for (const address of addresses) refuseForeign(network, address);
   const at = timestampOf(now);

@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { engineError } from '../errors.ts';
 
 /** Where a Docker Engine listens. */
 export type EngineAddress =
@@ -21,10 +21,10 @@ export function parseEngineAddress(address: string, tls?: EngineTls): EngineAddr
   if (address.startsWith('/')) return { kind: 'unix', path: address };
   if (address.startsWith('unix:///')) return { kind: 'unix', path: address.slice('unix://'.length) };
   const match = /^tcp:\/\/(\[[0-9a-fA-F:.]+\]|[^:/\s]+)(?::([0-9]{1,5}))?\/?$/.exec(address);
-  if (match === null) throw new Refusal('engine-address-invalid', { address });
+  if (match === null) throw engineError('engine-address-invalid', { address });
   const host = (match[1] ?? '').replace(/^\[|\]$/g, '');
   const port = match[2] === undefined ? (tls === undefined ? PLAIN_PORT : TLS_PORT) : Number(match[2]);
-  if (port < 1 || port > 65_535) throw new Refusal('engine-address-invalid', { address });
+  if (port < 1 || port > 65_535) throw engineError('engine-address-invalid', { address });
   return { kind: 'tcp', host, port, ...(tls !== undefined && { tls }) };
 }
 

@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { engineError } from '../errors.ts';
 
 /** Minor of the newest Engine API (1.51) that the adapter and its callers were written for. */
 export const OWN_API_MINOR = 51;
@@ -21,10 +21,10 @@ export function negotiate(address: string, newest: string, oldest: string): ApiV
   const newestMinor = minorOf(newest) ?? 0;
   const oldestMinor = minorOf(oldest) ?? 0;
   if (newestMinor < MIN_ENGINE_MINOR) {
-    throw new Refusal('engine-too-old', { address, version: newest, minimum: versionText(MIN_ENGINE_MINOR) });
+    throw engineError('engine-too-old', { address, version: newest, minimum: versionText(MIN_ENGINE_MINOR) });
   }
   if (oldestMinor > OWN_API_MINOR) {
-    throw new Refusal('engine-too-new', { address, minimum: oldest, maximum: versionText(OWN_API_MINOR) });
+    throw engineError('engine-too-new', { address, minimum: oldest, maximum: versionText(OWN_API_MINOR) });
   }
   return { spoken: Math.min(OWN_API_MINOR, newestMinor), newest: newestMinor, oldest: oldestMinor };
 }

@@ -1,4 +1,5 @@
-import { messageOf, Refusal, Unavailable } from '../../base/index.ts';
+import { baseError, messageOf, RucheError } from '../../base/index.ts';
+import { engineError } from '../errors.ts';
 
 /** Errors of a connection that never came about. */
 const unreachableCodes = new Set([
@@ -16,13 +17,12 @@ const unreachableCodes = new Set([
 
 /** What the transport threw, as an error with a code: no connection, or one that broke. */
 export function outageOf(address: string, error: unknown): Error {
-  if (error instanceof Refusal) return error;
+  if (error instanceof RucheError) return error;
   const code = codeOf(error);
-  if (code === 'UND_ERR_DESTROYED' || code === 'UND_ERR_CLOSED')
-    return new Unavailable('engine-closed', { cause: error });
+  if (code === 'UND_ERR_DESTROYED' || code === 'UND_ERR_CLOSED') return engineError('engine-closed', { cause: error });
   const why = code === undefined ? messageOf(error) : (reasons[code] ?? messageOf(error));
   const isUnreachable = code !== undefined && unreachableCodes.has(code);
-  return new Unavailable(isUnreachable ? 'engine-unreachable' : 'engine-connection-lost', {
+  return engineError(isUnreachable ? 'engine-unreachable' : 'engine-connection-lost', {
     address,
     why,
     cause: error,
@@ -47,11 +47,11 @@ export interface TimedCall {
 }
 
 /** What an engine that hangs is told by: it connects, and then says nothing for so long. */
-export function hangOf({ address, method, path, timeoutMs }: Omit<TimedCall, 'signal'>): Unavailable {
-  const late = new Unavailable('deadline-passed', { what: `${method} ${path}`, timeoutMs });
+export function hangOf({ address, method, path, timeoutMs }: Omit<TimedCall, 'signal'>): RucheError {
+  const late = baseError('deadline-passed', { what: `${method} ${path}`, timeoutMs });
   // What an engine does may take its time; what it is asked for it knows.
   if (method !== 'GET') return late;
-  return new Unavailable('engine-unreachable', { address, why: `it hangs (${late.message})`, cause: late });
+  return engineError('engine-unreachable', { address, why: `it hangs (${late.message})`, cause: late });
 }
 
 /**

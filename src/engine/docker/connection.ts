@@ -1,7 +1,8 @@
 import type { Readable } from 'node:stream';
 import type { Dispatcher, Pool } from 'undici';
-import { messageOf, Unavailable } from '../../base/index.ts';
+import { baseError, messageOf, type RucheError } from '../../base/index.ts';
 import { encodeJson } from '../../model/index.ts';
+import { engineError } from '../errors.ts';
 import { addressText, type EngineAddress } from './address.ts';
 import { type ApiVersions, negotiate, versionText } from './api-version.ts';
 import { outageOf, withinDeadline } from './connection-errors.ts';
@@ -93,7 +94,7 @@ export class EngineConnection {
     this.#versions = undefined;
   }
 
-  /** Resolves when the engine says that it lives; `Unavailable` when it does not within the time. */
+  /** Resolves when the engine says that it lives; a retryable `RucheError` when it does not within the time. */
   async ping(timeoutMs: number, signal: AbortSignal): Promise<void> {
     const call = { method: 'GET', path: '/_ping', timeoutMs, signal } as const;
     await withinDeadline({ ...call, address: this.address }, async (until) => {
@@ -120,7 +121,7 @@ export class EngineConnection {
     return { headers: begun.headers, body: begun.body };
   }
 
-  /** Sends a client's request as it is; any status resolves. Rejects with `Unavailable` when the engine does not answer. */
+  /** Sends a client's request as it is; any status resolves. Rejects with a retryable `RucheError` when the engine does not answer. */
   async forward(request: RawRequest): Promise<Dispatcher.ResponseData> {
     try {
       const { method, path, headers, body, signal } = request;
@@ -157,7 +158,7 @@ export class EngineConnection {
 
   /** Ends all calls and streams. */
   async close(): Promise<void> {
-    await (await this.#pool).destroy(new Unavailable('engine-closed'));
+    await (await this.#pool).destroy(engineError('engine-closed'));
   }
 
   async #askVersions(signal: AbortSignal): Promise<ApiVersions> {
@@ -215,7 +216,7 @@ export class EngineConnection {
   /** Counts a request in; what it returns counts it out, once. */
   #begin(): () => void {
     if (this.#inFlight >= MAX_REQUESTS_IN_FLIGHT) {
-      throw new Unavailable('queue-full', { what: this.address, limit: MAX_REQUESTS_IN_FLIGHT });
+      throw baseError('queue-full', { what: this.address, limit: MAX_REQUESTS_IN_FLIGHT });
     }
     this.#inFlight += 1;
     let isOpen = true;
@@ -225,8 +226,8 @@ export class EngineConnection {
     };
   }
 
-  #malformed(request: string, why: string): Unavailable {
-    return new Unavailable('engine-answer-malformed', { address: this.address, what: request, why });
+  #malformed(request: string, why: string): RucheError {
+    return engineError('engine-answer-malformed', { address: this.address, what: request, why });
   }
 }
 

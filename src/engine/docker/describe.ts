@@ -1,5 +1,5 @@
-import { Refusal } from '../../base/index.ts';
 import type { NodeDescription } from '../../model/index.ts';
+import { engineError } from '../errors.ts';
 
 /** The part of `GET /info` that a node's description is made of. */
 export interface EngineInfo {
@@ -25,7 +25,7 @@ const pluginTypes = ['Volume', 'Network', 'Authorization', 'Log'] as const;
 export function describeEngine(address: string, info: EngineInfo): NodeDescription {
   const state = info.Swarm?.LocalNodeState;
   if (state !== undefined && state !== '' && state !== 'inactive')
-    throw new Refusal('engine-in-swarm-mode', { address });
+    throw engineError('engine-in-swarm-mode', { address });
   return {
     Hostname: info.Name ?? '',
     Platform: { Architecture: info.Architecture ?? '', OS: info.OSType ?? 'linux' },

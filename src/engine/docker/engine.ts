@@ -1,6 +1,7 @@
 import { Readable } from 'node:stream';
-import { messageOf, Refusal, Unavailable } from '../../base/index.ts';
+import { messageOf, RucheError } from '../../base/index.ts';
 import type { ContainerId, NodeDescription } from '../../model/index.ts';
+import { engineError } from '../errors.ts';
 import type { ImageArchives } from '../port/archives.ts';
 import type {
   ContainerCreate,
@@ -54,7 +55,7 @@ export class DockerEngine implements Engine, ImageArchives {
   }
 
   /**
-   * Takes an engine that answers, has API 1.40 or newer and is not in swarm mode; refuses others. `Unavailable` while it is down.
+   * Takes an engine that answers, has API 1.40 or newer and is not in swarm mode; refuses others. a retryable `RucheError` while it is down.
    * The connection is closed with the engine.
    */
   static async connect(
@@ -97,7 +98,7 @@ export class DockerEngine implements Engine, ImageArchives {
       onProgress?.(progress);
     }
     const image = await this.findImage(name, signal);
-    if (image === undefined) throw new Refusal('engine-said-not-found', { text: `No such image: ${name}` });
+    if (image === undefined) throw engineError('engine-said-not-found', { text: `No such image: ${name}` });
     return image;
   }
 
@@ -124,7 +125,7 @@ export class DockerEngine implements Engine, ImageArchives {
 
   async createContainer(name: string, create: ContainerCreate, options: CreateOptions): Promise<ContainerId> {
     const { networkNamespace, endpoints = [], signal } = options;
-    if (networkNamespace !== undefined) throw new Refusal('engine-network-namespace');
+    if (networkNamespace !== undefined) throw engineError('engine-network-namespace');
     const { spoken } = await this.#connection.versions(signal);
     refuseNewerFields(create, containerCreateFields, spoken);
     const [first, ...others] = endpoints;
@@ -138,7 +139,7 @@ export class DockerEngine implements Engine, ImageArchives {
       return Id;
     } catch (error) {
       const isTaken = isAnswer(error, 'engine-said-conflict') && messageOf(error).includes('already in use');
-      throw isTaken ? new Refusal('container-name-taken', { name, cause: error }) : error;
+      throw isTaken ? engineError('container-name-taken', { name, cause: error }) : error;
     }
   }
 
@@ -217,7 +218,7 @@ export class DockerEngine implements Engine, ImageArchives {
       throw error;
     }
     if (signal.aborted) return;
-    throw new Unavailable('engine-connection-lost', { address: this.#connection.address, why: 'the events ended' });
+    throw engineError('engine-connection-lost', { address: this.#connection.address, why: 'the events ended' });
   }
 
   async *logs(id: ContainerId, options: ContainerLogOptions, signal: AbortSignal): AsyncGenerator<ContainerLogRecord> {
@@ -240,7 +241,7 @@ export class DockerEngine implements Engine, ImageArchives {
 
   async #openLogs(id: ContainerId, options: ContainerLogOptions, signal: AbortSignal) {
     const container = await this.inspectContainer(id, signal);
-    if (container === undefined) throw new Refusal('engine-said-not-found', { text: `No such container: ${id}` });
+    if (container === undefined) throw engineError('engine-said-not-found', { text: `No such container: ${id}` });
     const path = `/containers/${pathPart(id)}/logs`;
     const timeoutMs = this.#deadlines.queryMs;
     const stream = await this.#connection.open({ method: 'GET', path, query: logQuery(options), timeoutMs, signal });
@@ -303,8 +304,8 @@ function logQuery(options: ContainerLogOptions): Readonly<Record<string, string>
   };
 }
 
-function isAnswer(error: unknown, code: Refusal['code']): boolean {
-  return error instanceof Refusal && error.code === code;
+function isAnswer(error: unknown, code: RucheError['code']): boolean {
+  return error instanceof RucheError && error.code === code;
 }
 
 async function absentAsUndefined(answer: Promise<unknown>): Promise<unknown> {

@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { engineError } from '../errors.ts';
 import { versionText } from './api-version.ts';
 
 /** A field of a request that engines below `needs` would ignore. In `path` `[]` is each item of a list, `{}` each value of a map. */
@@ -35,7 +35,7 @@ export function refuseNewerFields(body: unknown, rules: readonly FieldRule[], en
       const applies = rule.values === undefined ? !isZero(value) : rule.values.includes(value);
       if (!applies) continue;
       const field = rule.values === undefined ? rule.path : `${rule.path} ${JSON.stringify(value)}`;
-      throw new Refusal('engine-field-too-old', {
+      throw engineError('engine-field-too-old', {
         field,
         needs: versionText(rule.needs),
         has: versionText(engineMinor),

@@ -1,4 +1,5 @@
-import { messageOf, Unavailable } from '../../base/index.ts';
+import { messageOf, type RucheError } from '../../base/index.ts';
+import { engineError } from '../errors.ts';
 import { parseExact } from './exact-json.ts';
 
 /** One message of a stream: an event of a container with thousands of labels, a pull's error text. */
@@ -33,6 +34,6 @@ function parseLine(source: { readonly address: string; readonly what: string }, 
   return parsed as Record<string, unknown>;
 }
 
-function malformed(source: { readonly address: string; readonly what: string }, why: string): Unavailable {
-  return new Unavailable('engine-answer-malformed', { ...source, why });
+function malformed(source: { readonly address: string; readonly what: string }, why: string): RucheError {
+  return engineError('engine-answer-malformed', { ...source, why });
 }

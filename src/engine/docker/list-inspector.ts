@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { RucheError } from '../../base/index.ts';
 import type { ContainerId } from '../../model/index.ts';
 import type { ContainerInspect } from '../port/container.ts';
 import type { Engine } from '../port/engine.ts';
@@ -46,7 +46,7 @@ export class ListInspector {
       return container;
     } catch (error) {
       if (late.signal.aborted) mute.add(one.Id);
-      else if (!(error instanceof Refusal && error.code === 'engine-said-failed')) throw error;
+      else if (!(error instanceof RucheError && error.code === 'engine-said-failed')) throw error;
       return inspectedByList(one);
     } finally {
       clearTimeout(timer);

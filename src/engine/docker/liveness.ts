@@ -1,4 +1,5 @@
-import { messageOf, Unavailable } from '../../base/index.ts';
+import { messageOf, RucheError } from '../../base/index.ts';
+import { engineError } from '../errors.ts';
 import type { EngineConnection } from './connection.ts';
 
 /** How an engine that hangs is told from one that works long: a pull, a wait or a commit may take hours. */
@@ -15,7 +16,7 @@ export interface Probing {
 export const defaultProbing: Probing = { firstMs: 2_000, mostMs: 30_000, timeoutMs: 8_000 };
 
 /**
- * Waits for `work` as long as the engine lives; one that stops answering ends it with `Unavailable`. The signal that `work` gets
+ * Waits for `work` as long as the engine lives; one that stops answering ends it with a retryable `RucheError`. The signal that `work` gets
  * also ends with the caller's, and goes on to do so once `work` is done: what it opened may stream on.
  */
 export async function whileAlive<T>(
@@ -55,9 +56,9 @@ async function watchOver(
 }
 
 /** Most errors say already that the engine hangs, or is gone. */
-function outageIn(address: string, error: unknown): Unavailable {
-  if (error instanceof Unavailable && error.code === 'engine-unreachable') return error;
-  return new Unavailable('engine-unreachable', { address, why: `it hangs (${messageOf(error)})`, cause: error });
+function outageIn(address: string, error: unknown): RucheError {
+  if (error instanceof RucheError && error.code === 'engine-unreachable') return error;
+  return engineError('engine-unreachable', { address, why: `it hangs (${messageOf(error)})`, cause: error });
 }
 
 /** Resolves with true after the time, with false as soon as `done`. */

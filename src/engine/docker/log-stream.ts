@@ -1,4 +1,5 @@
-import { Unavailable } from '../../base/index.ts';
+import type { RucheError } from '../../base/index.ts';
+import { engineError } from '../errors.ts';
 import type { ContainerLogRecord } from '../port/container.ts';
 
 /**
@@ -40,7 +41,7 @@ export async function* framedRecords(
       if (end > buffered.length) break;
       const bytes = buffered.subarray(at + HEADER_BYTES, end);
       at = end;
-      if (number === 3) throw new Unavailable('engine-said-unavailable', { text: bytes.toString('utf8').trim() });
+      if (number === 3) throw engineError('engine-said-unavailable', { text: bytes.toString('utf8').trim() });
       yield timed(address, number === 2 ? 'stderr' : 'stdout', bytes);
     }
     buffered = buffered.subarray(at);
@@ -94,6 +95,6 @@ function timeEnd(bytes: Buffer): number {
   return match === null ? 0 : match[0].length - 1;
 }
 
-function malformed(address: string, why: string): Unavailable {
-  return new Unavailable('engine-answer-malformed', { address, what: 'GET /containers/{id}/logs', why });
+function malformed(address: string, why: string): RucheError {
+  return engineError('engine-answer-malformed', { address, what: 'GET /containers/{id}/logs', why });
 }

@@ -1,6 +1,7 @@
-import { type ErrorCode, Refusal, Unavailable } from '../../base/index.ts';
+import type { ErrorCode, RucheError } from '../../base/index.ts';
+import { engineError } from '../errors.ts';
 
-const codeOfStatus: Readonly<Record<number, ErrorCode>> = {
+const codeOfStatus: Readonly<Record<number, Extract<ErrorCode, `engine-said-${string}`>>> = {
   400: 'engine-said-invalid',
   401: 'engine-said-unauthorized',
   403: 'engine-said-forbidden',
@@ -10,10 +11,10 @@ const codeOfStatus: Readonly<Record<number, ErrorCode>> = {
 };
 
 /** An answer of 400 and above as an error that keeps the engine's own text. */
-export function errorOfAnswer(status: number, text: string): Refusal {
-  const facts = { status, text: messageIn(text) || `the Docker Engine answered with status ${status}` };
-  if (status === 502 || status === 503 || status === 504) return new Unavailable('engine-said-unavailable', facts);
-  return new Refusal(codeOfStatus[status] ?? (status < 500 ? 'engine-said-invalid' : 'engine-said-failed'), facts);
+export function errorOfAnswer(status: number, text: string): RucheError {
+  const params = { status, text: messageIn(text) || `the Docker Engine answered with status ${status}` };
+  if (status === 502 || status === 503 || status === 504) return engineError('engine-said-unavailable', params);
+  return engineError(codeOfStatus[status] ?? (status < 500 ? 'engine-said-invalid' : 'engine-said-failed'), params);
 }
 
 /** The message of an error's body: `{"message": …}`, or plain text of something in between. */

@@ -1,5 +1,6 @@
-import { type Cancel, Refusal, Unavailable } from '../../base/index.ts';
+import type { Cancel } from '../../base/index.ts';
 import type { ContainerId, NodeDescription } from '../../model/index.ts';
+import { engineError } from '../errors.ts';
 import type {
   ContainerCreate,
   ContainerEvent,
@@ -37,6 +38,7 @@ import { listSummaries } from './containers/summary.ts';
 import { containerTop } from './containers/top.ts';
 import type { EngineContext } from './context.ts';
 import { describeNode } from './describe.ts';
+import { embeddedError } from './errors.ts';
 import { attachContainer, logSource, resizeContainer } from './exec/attach.ts';
 import { ExecTable } from './exec/exec-table.ts';
 import { HealthMonitor } from './health/prober.ts';
@@ -196,7 +198,7 @@ class Embedded implements EmbeddedEngine {
 
   logs(id: ContainerId, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogRecord> {
     const container = this.#require(id);
-    if (container.record.log.driver === 'none') throw new Refusal('container-logs-unreadable');
+    if (container.record.log.driver === 'none') throw embeddedError('container-logs-unreadable');
     return readLog(logSource(container), options, signal);
   }
 
@@ -373,7 +375,7 @@ class Embedded implements EmbeddedEngine {
   }
 
   #checkOpen(): void {
-    if (this.#isClosed) throw new Unavailable('engine-closed');
+    if (this.#isClosed) throw engineError('engine-closed');
   }
 
   #sweepLater(): void {

@@ -22,7 +22,7 @@ export interface PullOptions {
 
 /**
  * A container engine as the agent drives it. Calls are idempotent where the Engine API's are (starting a running container,
- * stopping a stopped one). Errors: `Refusal` when the engine says that it can't be done (with its own text), `Unavailable` when
+ * stopping a stopped one). Errors: `RucheError` when the engine says that it can't be done (with its own text), a retryable `RucheError` when
  * it did not answer. Every call ends with its `signal`.
  */
 export interface Engine {
@@ -34,7 +34,7 @@ export interface Engine {
   /** Whether the image is here, by name, digest or id; its id and digests if so. */
   findImage(reference: string, signal: AbortSignal): Promise<EngineImage | undefined>;
   pullImage(reference: string, options: PullOptions): Promise<EngineImage>;
-  /** Makes the container without starting it. `name` is unique; a taken one is `Refusal('container-name-taken')`. */
+  /** Makes the container without starting it. `name` is unique; a taken one is `container-name-taken`. */
   createContainer(name: string, create: ContainerCreate, options: CreateOptions): Promise<ContainerId>;
   /**
    * `linked`: for engines that take a network namespace, which may still be in the making: the container's first instruction waits for it, and
@@ -51,7 +51,7 @@ export interface Engine {
   listContainers(label: string, signal: AbortSignal): Promise<readonly ContainerInspect[]>;
   /**
    * Events from now on. Yields `'listening'` first, once nothing that happens later can be missed, so that a list read after it
-   * completes the picture; throws `Unavailable` when the engine goes away.
+   * completes the picture; throws a retryable `RucheError` when the engine goes away.
    */
   watch(signal: AbortSignal): AsyncIterable<'listening' | ContainerEvent>;
   logs(id: ContainerId, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogRecord>;

@@ -1,5 +1,6 @@
-import { type Clock, Refusal, Unavailable } from '../../base/index.ts';
+import type { Clock } from '../../base/index.ts';
 import type { ContainerId, NodeDescription } from '../../model/index.ts';
+import { engineError } from '../errors.ts';
 import type { ImageArchives } from '../port/archives.ts';
 import type {
   ContainerCreate,
@@ -149,9 +150,9 @@ export class SimulatedEngine implements Engine, ImageArchives {
   async pullImage(reference: string, options: PullOptions): Promise<EngineImage> {
     if (this.registry === 'hangs') await this.#never(options.signal);
     return this.#call('pull', reference, options.signal, () => {
-      if (this.registry === 'down') throw new Unavailable('simulated-outage');
+      if (this.registry === 'down') throw engineError('simulated-outage');
       if (!this.registryImages.has(reference))
-        throw new Refusal('simulated-refusal', { text: `manifest for ${reference} not found: manifest unknown` });
+        throw engineError('simulated-refusal', { text: `manifest for ${reference} not found: manifest unknown` });
       options.onProgress?.({ status: `Pulling from ${reference}` });
       this.addImage(reference, { fromRegistry: true });
       return this.#image(reference);
@@ -170,10 +171,10 @@ export class SimulatedEngine implements Engine, ImageArchives {
 
   createContainer(name: string, create: ContainerCreate, options: CreateOptions): Promise<ContainerId> {
     return this.#call('create', name, options.signal, () => {
-      if (this.container(name) !== undefined) throw new Refusal('container-name-taken', { name });
+      if (this.container(name) !== undefined) throw engineError('container-name-taken', { name });
       this.#image(create.Image);
       const behaviour = this.#behave(create, name);
-      if (behaviour.createError !== undefined) throw new Refusal('simulated-refusal', { text: behaviour.createError });
+      if (behaviour.createError !== undefined) throw engineError('simulated-refusal', { text: behaviour.createError });
       // Brands an id that this engine makes.
       const id = (++this.#count).toString(16).padStart(64, '0') as ContainerId;
       const container = new SimulatedContainer({ id, name, create }, behaviour, this.#clock, this.#emit);
@@ -188,7 +189,7 @@ export class SimulatedEngine implements Engine, ImageArchives {
     return this.#call('start', id, signal, () => {
       const container = this.#existing(id);
       const { startError } = container.behaviour;
-      if (startError !== undefined) throw new Refusal('simulated-refusal', { text: startError });
+      if (startError !== undefined) throw engineError('simulated-refusal', { text: startError });
       container.start(1000 + ++this.#count);
     });
   }
@@ -230,7 +231,7 @@ export class SimulatedEngine implements Engine, ImageArchives {
 
   async *watch(signal: AbortSignal): AsyncGenerator<'listening' | ContainerEvent> {
     if (this.#availability === 'hangs') await this.#never(signal);
-    if (this.#availability === 'down') throw new Unavailable('simulated-outage');
+    if (this.#availability === 'down') throw engineError('simulated-outage');
     const queue = new EventQueue();
     const end = () => queue.end();
     this.#watchers.add(queue);
@@ -265,13 +266,13 @@ export class SimulatedEngine implements Engine, ImageArchives {
 
   #existing(id: ContainerId): SimulatedContainer {
     const container = this.#containers.get(id);
-    if (container === undefined) throw new Refusal('simulated-refusal', { text: `No such container: ${id}` });
+    if (container === undefined) throw engineError('simulated-refusal', { text: `No such container: ${id}` });
     return container;
   }
 
   #image(reference: string): EngineImage {
     const image = this.#images.get(reference);
-    if (image === undefined) throw new Refusal('simulated-refusal', { text: `No such image: ${reference}` });
+    if (image === undefined) throw engineError('simulated-refusal', { text: `No such image: ${reference}` });
     return image;
   }
 
@@ -283,13 +284,13 @@ export class SimulatedEngine implements Engine, ImageArchives {
     effect: () => T | Promise<T>,
   ): Promise<T> {
     signal.throwIfAborted();
-    if (this.#availability === 'down') throw new Unavailable('simulated-outage');
+    if (this.#availability === 'down') throw engineError('simulated-outage');
     if (this.#availability === 'hangs') await this.#never(signal);
     this.calls.push({ operation, target, at: this.#clock.now() });
     const failure = this.#failures.get(operation)?.shift();
     const work = new Promise<T>((resolve, reject) => {
       this.#clock.after(this.#times[operation], () => {
-        if (this.#availability !== 'up') reject(new Unavailable('simulated-outage'));
+        if (this.#availability !== 'up') reject(engineError('simulated-outage'));
         else if (failure !== undefined) reject(failure);
         else Promise.resolve().then(effect).then(resolve, reject);
       });

@@ -1,4 +1,5 @@
-import { Unavailable } from '../../base/index.ts';
+import type { RucheError } from '../../base/index.ts';
+import { engineError } from '../errors.ts';
 import type { ContainerEvent } from '../port/container.ts';
 
 type Item = 'listening' | ContainerEvent;
@@ -9,7 +10,7 @@ const MAX_QUEUED_EVENTS = 10_000;
 /** One watcher's queue: filled by the engine, read by `for await`. */
 export class EventQueue implements AsyncIterable<Item> {
   #items: Item[] = ['listening'];
-  #failure: Unavailable | undefined;
+  #failure: RucheError | undefined;
   #isOver = false;
   #wake: (() => void) | undefined;
 
@@ -21,7 +22,7 @@ export class EventQueue implements AsyncIterable<Item> {
 
   /** The engine went away: what was queued is lost with it. */
   fail(): void {
-    this.#failure = new Unavailable('simulated-outage');
+    this.#failure = engineError('simulated-outage');
     this.#wake?.();
   }
 

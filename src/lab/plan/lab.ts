@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { labError } from '../errors.ts';
 
 /** Written first in a lab's file; a reader takes this version only. */
 const FORMAT_VERSION = 1;
@@ -41,8 +41,8 @@ const NAME = /^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$/;
 /** Hosts with the names that are given, then `node` and their place. Refuses names that can't be, and those that come twice. */
 export function hostsOf(managers: number, workers: number, names: readonly string[] = []): Host[] {
   const count = managers + workers;
-  if (managers < 1 || count > MOST_HOSTS) throw new Refusal('lab-size-wrong', { managers, workers, most: MOST_HOSTS });
-  if (names.length > count) throw new Refusal('lab-names-wrong', { why: `${names.length} names for ${count} hosts` });
+  if (managers < 1 || count > MOST_HOSTS) throw labError('lab-size-wrong', { managers, workers, most: MOST_HOSTS });
+  if (names.length > count) throw labError('lab-names-wrong', { why: `${names.length} names for ${count} hosts` });
   const hosts = Array.from(
     { length: count },
     (_, at): Host => ({
@@ -51,13 +51,13 @@ export function hostsOf(managers: number, workers: number, names: readonly strin
     }),
   );
   const twice = hosts.find(({ name }, at) => hosts.findIndex((other) => other.name === name) !== at);
-  if (twice !== undefined) throw new Refusal('lab-names-wrong', { why: `${twice.name} comes twice` });
+  if (twice !== undefined) throw labError('lab-names-wrong', { why: `${twice.name} comes twice` });
   return hosts;
 }
 
 export function requireName(name: string): string {
   if (!NAME.test(name))
-    throw new Refusal('lab-names-wrong', {
+    throw labError('lab-names-wrong', {
       why: `${JSON.stringify(name)} is not of 1 to 32 small letters, digits and -`,
     });
   return name;
@@ -74,7 +74,7 @@ export function isWished(lab: Lab, wish: LabWish): boolean {
 export function hostOf(lab: Lab, name: string): Host {
   const found = lab.hosts.find((host) => host.name === name);
   if (found === undefined)
-    throw new Refusal('lab-host-unknown', {
+    throw labError('lab-host-unknown', {
       name,
       lab: lab.name,
       hosts: lab.hosts.map((host) => host.name).join(', '),

@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { labError } from '../errors.ts';
 import { type Host, hostOf, type Lab } from './lab.ts';
 
 /**
@@ -10,10 +10,10 @@ export function parseGroups(lab: Lab, words: readonly string[]): readonly (reado
     .join(' ')
     .split(/[|/]/)
     .map((group) => group.split(/[\s,]+/).filter((name) => name !== ''));
-  if (groups.length < 2 || groups.some((group) => group.length === 0)) throw new Refusal('lab-groups-wrong');
+  if (groups.length < 2 || groups.some((group) => group.length === 0)) throw labError('lab-groups-wrong');
   const names = groups.flat();
   const twice = names.find((name, at) => names.indexOf(name) !== at);
-  if (twice !== undefined) throw new Refusal('lab-names-wrong', { why: `${twice} comes twice` });
+  if (twice !== undefined) throw labError('lab-names-wrong', { why: `${twice} comes twice` });
   return groups.map((group) => group.map((name) => hostOf(lab, name)));
 }
 

@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { labError } from '../errors.ts';
 
 const UNITS: Readonly<Record<string, number>> = { '': 1, b: 1, k: 1024, m: 1024 ** 2, g: 1024 ** 3, t: 1024 ** 4 };
 
@@ -6,6 +6,6 @@ const UNITS: Readonly<Record<string, number>> = { '': 1, b: 1, k: 1024, m: 1024 
 export function parseSize(text: string): number {
   const [, number = '', unit = ''] = /^([0-9]+(?:\.[0-9]+)?) ?([bkmgt]?)(?:i?b)?$/i.exec(text) ?? [];
   const bytes = Math.round(Number(number || Number.NaN) * (UNITS[unit.toLowerCase()] ?? Number.NaN));
-  if (!Number.isSafeInteger(bytes)) throw new Refusal('lab-size-text-wrong', { text });
+  if (!Number.isSafeInteger(bytes)) throw labError('lab-size-text-wrong', { text });
   return bytes;
 }

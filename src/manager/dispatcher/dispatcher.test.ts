@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { Refusal } from '../../base/index.ts';
 import type { NodeId, Service, Task } from '../../model/index.ts';
 import { settle } from '../../replication/testing.ts';
 import { memoryPair } from '../../rpc/index.ts';
+import { storeError } from '../../store/index.ts';
 import { nodeObject, put, taskObject, write } from '../../store/testing.ts';
 import { change, description, FakeAgent, node, onNode1, setUp } from './testing.ts';
 
@@ -369,7 +369,7 @@ test('news of a node that no entry can hold is dropped, and the next is written'
   const { store, clock, join, proposer, log } = setUp();
   const agent = await join();
   const submit = proposer.submit.bind(proposer);
-  proposer.submit = () => Promise.reject(new Refusal('transaction-too-large', { size: '2 MB', limit: '1 MB' }));
+  proposer.submit = () => Promise.reject(storeError('transaction-too-large', { size: '2 MB', limit: '1 MB' }));
   agent.send({ kind: 'description', sessionId: agent.joined, description: { ...description, Hostname: 'huge' } });
   await settle();
   expect(log.events).toContain('error news of a node dropped');

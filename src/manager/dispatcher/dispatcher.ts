@@ -1,4 +1,4 @@
-import { messageOf, Refusal, Unavailable } from '../../base/index.ts';
+import { messageOf, type RucheError } from '../../base/index.ts';
 import {
   heartbeatPeriodMs,
   levelRefusal,
@@ -10,6 +10,7 @@ import {
 } from '../../model/index.ts';
 import type { AgentMessage, Fence, LogOptions, LogRecord, ManagerConnection, RemoteManager } from '../../rpc/index.ts';
 import type { Changed, Commit } from '../../store/index.ts';
+import { managerError } from '../errors.ts';
 import { AssignmentSender } from './assignments/sender.ts';
 import { Withdrawals } from './endpoints/drainer.ts';
 import { NetworkNews } from './endpoints/updates.ts';
@@ -220,14 +221,14 @@ export class Dispatcher {
     const node = view.get('node', nodeId);
     if (!this.#isRunning) return refuse(connection, NO_CONTACT);
     if (peer.nodeId !== undefined && peer.nodeId !== nodeId)
-      return this.#turnAway(connection, peer, new Refusal('session-of-other', { nodeId: peer.nodeId, other: nodeId }));
+      return this.#turnAway(connection, peer, managerError('session-of-other', { nodeId: peer.nodeId, other: nodeId }));
     if (node === undefined) return refuse(connection, `node ${nodeId} is not part of this swarm any more`, fence());
     const tooOldOrNew = levelRefusal(view.cluster()?.Internal, rucheVersionOf(description));
     if (tooOldOrNew !== undefined) return this.#turnAway(connection, { ...peer, nodeId }, tooOldOrNew);
     if (this.#states.hasTwin(node, bootId))
-      return this.#turnAway(connection, { ...peer, nodeId }, new Unavailable('session-of-twin', { nodeId }));
+      return this.#turnAway(connection, { ...peer, nodeId }, managerError('session-of-twin', { nodeId }));
     if (!this.#registrations.mayOpen(nodeId))
-      return this.#turnAway(connection, { ...peer, nodeId }, new Unavailable('sessions-too-many', { nodeId }));
+      return this.#turnAway(connection, { ...peer, nodeId }, managerError('sessions-too-many', { nodeId }));
     this.#sessions.get(nodeId)?.end(NEWER_SESSION, false);
     const session = new Session({
       id: newId(random),
@@ -258,7 +259,7 @@ export class Dispatcher {
     return session;
   }
 
-  #turnAway(connection: ManagerConnection, { nodeId, address = '' }: Peer, why: Refusal): undefined {
+  #turnAway(connection: ManagerConnection, { nodeId, address = '' }: Peer, why: RucheError): undefined {
     this.#options.admission.refusals.note({ nodeId, address }, why);
     return refuse(connection, why.message);
   }

@@ -1,4 +1,4 @@
-import { type Clock, type Random, Refusal, Unavailable } from '../../base/index.ts';
+import { type Clock, type Random, RucheError } from '../../base/index.ts';
 import { certify, GuessLimiter, type Rate, RateLimit, roleOfToken, trustedRoots } from '../../ca/index.ts';
 import {
   type Cluster,
@@ -12,7 +12,8 @@ import {
 } from '../../model/index.ts';
 import type { ManagerLog } from '../../replication/index.ts';
 import { type AgentMessage, type ManagerMessage, RefusalLog, type RemoteManager } from '../../rpc/index.ts';
-import type { Transaction, View } from '../../store/index.ts';
+import { storeError, type Transaction, type View } from '../../store/index.ts';
+import { managerError } from '../errors.ts';
 import type { Proposer } from '../proposer.ts';
 
 /** Each change of the cluster's settings meanwhile takes one. */
@@ -74,7 +75,7 @@ export class Admission {
       for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
         const { cluster, role } = this.#check(message.token, peerAddress);
         if (role === 'manager' && message.listenProblem !== undefined)
-          throw new Refusal('join-manager-deaf', { reason: message.listenProblem });
+          throw managerError('join-manager-deaf', { reason: message.listenProblem });
         const tooOldOrNew = levelRefusal(cluster.Internal, rucheVersionOf(message.description));
         if (tooOldOrNew !== undefined) throw tooOldOrNew;
         if (attempt === 0) this.#count(peerAddress);
@@ -84,9 +85,9 @@ export class Admission {
         log.info({ nodeId, hostname, address: peerAddress }, 'node joined');
         return answer;
       }
-      throw new Unavailable('changed-meanwhile', { object: 'the cluster' });
+      throw storeError('changed-meanwhile', { object: 'the cluster' });
     } catch (error) {
-      const why = error instanceof Refusal ? error : new Unavailable('join-failed');
+      const why = error instanceof RucheError ? error : managerError('join-failed');
       if (why !== error) log.error({ address: peerAddress, error }, 'join failed');
       this.refusals.note({ address: peerAddress, hostname }, why);
       return { kind: 'joinRefused', why: why.code === 'join-token-wrong' ? 'token' : 'other', text: why.message };
@@ -97,17 +98,17 @@ export class Admission {
   #check(token: string, peerAddress: string): { readonly cluster: Cluster; readonly role: NodeRole } {
     const { view, clock } = this.#options;
     const waitMs = this.#guesses.waitMs(peerAddress, clock.now());
-    if (waitMs > 0) throw new Unavailable('join-too-often', { seconds: Math.ceil(waitMs / 1000) });
+    if (waitMs > 0) throw managerError('join-too-often', { seconds: Math.ceil(waitMs / 1000) });
     const cluster = view.cluster();
     const role = cluster && roleOfToken(token, cluster);
     if (cluster !== undefined && role !== undefined) return { cluster, role };
     this.#guesses.noteFailure(peerAddress, clock.now());
-    throw new Refusal('join-token-wrong');
+    throw managerError('join-token-wrong');
   }
 
   #count(peerAddress: string): void {
     const waitMs = this.#joins.take(peerOf(peerAddress), this.#options.clock.now());
-    if (waitMs > 0) throw new Unavailable('joins-too-many', { seconds: Math.ceil(waitMs / 1000) });
+    if (waitMs > 0) throw managerError('joins-too-many', { seconds: Math.ceil(waitMs / 1000) });
   }
 
   /** Nothing when the cluster is not what the token was compared with any more: it may have other tokens by now. */

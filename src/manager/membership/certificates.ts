@@ -1,8 +1,10 @@
-import { type Clock, messageOf, Refusal, Unavailable } from '../../base/index.ts';
+import { type Clock, messageOf, RucheError } from '../../base/index.ts';
 import { type CertificateFacts, certificateSeen, certify, type Rate, RateLimit, trustedRoots } from '../../ca/index.ts';
 import type { Cluster, Node, NodeId } from '../../model/index.ts';
 import type { ManagerLog } from '../../replication/index.ts';
-import type { Transaction, View } from '../../store/index.ts';
+import { rpcError } from '../../rpc/index.ts';
+import { storeError, type Transaction, type View } from '../../store/index.ts';
+import { managerError } from '../errors.ts';
 import type { Proposer } from '../proposer.ts';
 
 /** The node changes with every heartbeat that changes its state: so often it is read again. */
@@ -45,19 +47,19 @@ export class Certificates {
   async renew(nodeId: NodeId, request: string, shown: CertificateFacts): Promise<NewCertificate> {
     const { clock, wall, log, caughtUp } = this.#options;
     const waitMs = this.#renewals.take(nodeId, clock.now());
-    if (waitMs > 0) throw new Unavailable('renewals-too-many', { nodeId, seconds: Math.ceil(waitMs / 1000) });
+    if (waitMs > 0) throw managerError('renewals-too-many', { nodeId, seconds: Math.ceil(waitMs / 1000) });
     // This manager may be behind, and the node, or its certificate, news to it.
-    if (this.#find(nodeId, shown) instanceof Refusal) await caughtUp();
+    if (this.#find(nodeId, shown) instanceof RucheError) await caughtUp();
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
       const found = this.#find(nodeId, shown);
-      if (found instanceof Refusal) throw found;
+      if (found instanceof RucheError) throw found;
       const { cluster, before } = found;
       const { certificate, node } = await certify({ cluster, node: before, request, shown, now: wall.now() });
       if (!(await this.#write(before, node))) continue;
       log.info({ nodeId, role: node.Internal.Role }, 'certificate renewed');
       return { certificate, rootCertificates: trustedRoots(cluster) };
     }
-    throw new Unavailable('changed-meanwhile', { object: `node ${nodeId}` });
+    throw storeError('changed-meanwhile', { object: `node ${nodeId}` });
   }
 
   /** A node has shown this certificate: those before it are good no more. What can't be written now is when it comes again. */
@@ -73,13 +75,13 @@ export class Certificates {
   }
 
   /** The node that asks; or why it gets no certificate. */
-  #find(nodeId: NodeId, shown: CertificateFacts): { readonly cluster: Cluster; readonly before: Node } | Refusal {
+  #find(nodeId: NodeId, shown: CertificateFacts): { readonly cluster: Cluster; readonly before: Node } | RucheError {
     const { view } = this.#options;
     const [cluster, before] = [view.cluster(), view.get('node', nodeId)];
-    if (cluster === undefined || before === undefined) return new Refusal('peer-removed', { nodeId });
+    if (cluster === undefined || before === undefined) return rpcError('peer-removed', { nodeId });
     // While there is no leader managers are let in by the root: what was replaced must not lead to a new one.
     return isReplaced(before, shown)
-      ? new Refusal('certificate-refused', { problem: `the node has another one than ${shown.fingerprint}` })
+      ? rpcError('certificate-refused', { problem: `the node has another one than ${shown.fingerprint}` })
       : { cluster, before };
   }
 

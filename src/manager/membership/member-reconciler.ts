@@ -1,4 +1,4 @@
-import { type Cancel, type Clock, type Instant, messageOf, Refusal } from '../../base/index.ts';
+import { type Cancel, type Clock, type Instant, messageOf, RucheError } from '../../base/index.ts';
 import { concernsMembers, type MemberChange, planMembers } from '../../control/index.ts';
 import type { Node, NodeId } from '../../model/index.ts';
 import type { ManagerLog, NextTurn } from '../../replication/index.ts';
@@ -132,7 +132,7 @@ export class MemberKeeper {
       await work();
       return true;
     } catch (error) {
-      if (!(error instanceof Refusal)) throw error;
+      if (!(error instanceof RucheError)) throw error;
       const reason = messageOf(error);
       if (reason !== this.#reason) this.#options.log.info({ reason }, 'members of the log stay as they are');
       this.#reason = reason;

@@ -44,12 +44,12 @@ export class Members {
     return (this.#log.status().others.find((other) => other.id === id)?.quietTicks ?? 0) * TICK_MS;
   }
 
-  /** Begins a change, one at a time. Rejects with a `Refusal` where it can't be made now, or would leave too few members that can be reached. */
+  /** Begins a change, one at a time. Rejects with a `RucheError` where it can't be made now, or would leave too few members that can be reached. */
   change(change: MemberChange): Promise<void> {
     return this.#log.changeMembers([change]);
   }
 
-  /** Rejects with a `Refusal` where nobody can take the lead. */
+  /** Rejects with a `RucheError` where nobody can take the lead. */
   handOver(): Promise<void> {
     return this.#log.transferLeadership();
   }

@@ -1,4 +1,5 @@
-import { Refusal } from '../../base/index.ts';
+import type { RucheError } from '../../base/index.ts';
+import { modelError } from '../errors.ts';
 import type { NodeDescription, RucheVersion } from '../node/node.ts';
 import type { ClusterInternal } from './cluster.ts';
 
@@ -17,10 +18,10 @@ export function rucheVersionOf(description: NodeDescription | undefined): RucheV
 export function levelRefusal(
   cluster: Pick<ClusterInternal, 'FeatureLevel' | 'FeatureVersion'> | undefined,
   { Version: version, OldestLevel: oldest, NewestLevel: newest }: RucheVersion,
-): Refusal | undefined {
+): RucheError | undefined {
   if (cluster === undefined) return undefined;
   const { FeatureLevel: level, FeatureVersion: since } = cluster;
-  if (level > newest) return new Refusal('version-too-old', { level, since, version, newest });
-  if (level < oldest) return new Refusal('version-too-new', { level, since, version, oldest });
+  if (level > newest) return modelError('version-too-old', { level, since, version, newest });
+  if (level < oldest) return modelError('version-too-new', { level, since, version, oldest });
   return undefined;
 }

@@ -1,5 +1,6 @@
-import { Refusal } from '../../base/index.ts';
+import { RucheError } from '../../base/index.ts';
 import { formatDuration } from '../duration.ts';
+import { modelError } from '../errors.ts';
 import { canonical } from '../json/canonical.ts';
 import { parseCidr } from '../network/address.ts';
 import { parsePrefix } from '../network/prefix.ts';
@@ -54,26 +55,26 @@ export function acceptSwarmSpec(sent: SwarmSpec, apiMinor?: number): SwarmSpec {
 }
 
 function checkSwarmName(spec: SwarmSpec): void {
-  if ((spec.Name ?? '') !== '' && spec.Name !== 'default') throw new Refusal('swarm-name-invalid');
+  if ((spec.Name ?? '') !== '' && spec.Name !== 'default') throw modelError('swarm-name-invalid');
 }
 
 function checkExternalAuthorities(spec: SwarmSpec): void {
   for (const { Protocol: protocol = '' } of spec.CAConfig?.ExternalCAs ?? []) {
-    if (protocol.toLowerCase() !== 'cfssl') throw new Refusal('external-ca-protocol', { value: protocol });
+    if (protocol.toLowerCase() !== 'cfssl') throw modelError('external-ca-protocol', { value: protocol });
   }
 }
 
 function checkSettings(spec: SwarmSpec): void {
   const { NodeCertExpiry = 0, SigningCAKey = '', SigningCACert = '' } = spec.CAConfig ?? {};
   if (NodeCertExpiry !== 0 && NodeCertExpiry < MIN_CERTIFICATE_EXPIRY_NS)
-    throw new Refusal('certificate-expiry-too-short');
+    throw modelError('certificate-expiry-too-short');
   // Recorded: Docker answers this even when both are there but the certificate is none.
-  if (SigningCAKey !== '' && !SigningCACert.includes('-----BEGIN')) throw new Refusal('signing-certificate-missing');
+  if (SigningCAKey !== '' && !SigningCACert.includes('-----BEGIN')) throw modelError('signing-certificate-missing');
   const heartbeat = spec.Dispatcher?.HeartbeatPeriod ?? 0;
-  if (heartbeat < 0) throw new Refusal('heartbeat-negative');
+  if (heartbeat < 0) throw modelError('heartbeat-negative');
   if (heartbeat !== 0 && heartbeat < MIN_HEARTBEAT_NS) {
     const what = `a heartbeat period of ${formatDuration(heartbeat)} is too short for nodes to keep`;
-    throw new Refusal('never-works', { what: `${what}: use ${formatDuration(MIN_HEARTBEAT_NS)} or more` });
+    throw modelError('never-works', { what: `${what}: use ${formatDuration(MIN_HEARTBEAT_NS)} or more` });
   }
 }
 
@@ -82,17 +83,17 @@ export function checkInitRequest(request: SwarmInitRequest): void {
   const spec = request.Spec ?? {};
   checkSwarmName(spec);
   const port = request.DataPathPort ?? 0;
-  if (port !== 0 && (port < 1024 || port > 49_151)) throw new Refusal('data-path-port-invalid', { port });
+  if (port !== 0 && (port < 1024 || port > 49_151)) throw modelError('data-path-port-invalid', { port });
   checkAddressPools(request.DefaultAddrPool ?? [], request.SubnetSize ?? 0);
   const availability: string = request.Availability ?? '';
   if (availability !== '' && !isAvailability(availability))
-    throw new Refusal('init-availability', { value: availability });
+    throw modelError('init-availability', { value: availability });
   try {
     checkExternalAuthorities(spec);
     checkSettings(spec);
   } catch (cause) {
-    if (!(cause instanceof Refusal)) throw cause;
-    throw new Refusal('init-settings-refused', { why: cause.message, cause });
+    if (!(cause instanceof RucheError)) throw cause;
+    throw modelError('init-settings-refused', { why: cause.message, cause });
   }
 }
 
@@ -100,11 +101,11 @@ function checkAddressPools(pools: readonly string[], subnetSize: number): void {
   const size = subnetSize === 0 ? DEFAULT_SUBNET_SIZE : subnetSize;
   for (const pool of pools) {
     const cidr = parseCidr(pool);
-    if (cidr === undefined) throw new Refusal('address-pool-invalid', { pool });
-    if (size > MAX_SUBNET_SIZE) throw new Refusal('subnet-size-invalid', { size });
-    if (cidr.prefixLength > size) throw new Refusal('address-pool-too-small', { pool, size });
+    if (cidr === undefined) throw modelError('address-pool-invalid', { pool });
+    if (size > MAX_SUBNET_SIZE) throw modelError('subnet-size-invalid', { size });
+    if (cidr.prefixLength > size) throw modelError('address-pool-too-small', { pool, size });
     const prefix = parsePrefix(pool);
     const meaning = prefix && specialMeaning(prefix);
-    if (meaning !== undefined) throw new Refusal('never-works', { what: `default address pool ${pool} ${meaning}` });
+    if (meaning !== undefined) throw modelError('never-works', { what: `default address pool ${pool} ${meaning}` });
   }
 }

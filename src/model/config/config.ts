@@ -1,5 +1,5 @@
 import type { Static } from 'typebox';
-import { Refusal } from '../../base/index.ts';
+import { modelError } from '../errors.ts';
 import type { ConfigId } from '../ids.ts';
 import { show } from '../json/api-form.ts';
 import { canonical } from '../json/canonical.ts';
@@ -45,7 +45,7 @@ export function canonicalConfigSpec(spec: ConfigSpec, apiMinor?: number): Config
 export function acceptConfigSpec(sent: ConfigSpec, apiMinor?: number): ConfigSpec {
   const spec = canonicalConfigSpec(sent, apiMinor);
   checkSecretName(spec.Name);
-  if (!isWithin(spec.Data, CONFIG_LIMIT_BYTES)) throw new Refusal('config-data-size');
+  if (!isWithin(spec.Data, CONFIG_LIMIT_BYTES)) throw modelError('config-data-size');
   checkTemplating(spec);
   return spec;
 }

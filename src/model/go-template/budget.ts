@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { modelError } from '../errors.ts';
 
 /** Characters that functions may take and give: a daemon does nothing else meanwhile, at worst for 25 ms a million. */
 const CHARACTERS = 8 * 1024 * 1024;
@@ -18,7 +18,7 @@ export class TemplateBudget {
   spend(characters: number): void {
     this.#left -= characters;
     if (this.isSpent)
-      throw new Refusal('template-invalid', {
+      throw modelError('template-invalid', {
         why: 'template: expansion: the templates take too much work together: make them fewer or simpler',
       });
   }

@@ -1,4 +1,5 @@
-import { Refusal } from '../../base/index.ts';
+import { RucheError } from '../../base/index.ts';
+import { modelError } from '../errors.ts';
 import { TemplateBudget } from './budget.ts';
 import { builtins, MAX_EXPANDED_CHARACTERS, type TemplateFunction } from './functions.ts';
 import { lineOf } from './lex.ts';
@@ -130,7 +131,7 @@ class Evaluator {
       const value = call === undefined ? '' : call(...values);
       return typeof value === 'string' ? this.#paidFor(this.#limited(value)) : value;
     } catch (cause) {
-      if (!(cause instanceof Error) || cause instanceof Refusal) throw cause;
+      if (!(cause instanceof Error) || cause instanceof RucheError) throw cause;
       throw this.#error(at, name, `error calling ${name}: ${cause.message}`);
     }
   }
@@ -142,15 +143,15 @@ class Evaluator {
 
   #limited(text: string): string {
     if (text.length <= MAX_EXPANDED_CHARACTERS) return text;
-    throw new Refusal('template-invalid', {
+    throw modelError('template-invalid', {
       why: `template: expansion: it grows beyond ${MAX_EXPANDED_CHARACTERS} characters`,
     });
   }
 
-  #error(at: number, source: string, why: string): Refusal {
+  #error(at: number, source: string, why: string): RucheError {
     const column = at - (this.#text.lastIndexOf('\n', Math.max(0, at - 1)) + 1);
     const place = `${lineOf(this.#text, at)}:${column}`;
-    return new Refusal('template-invalid', {
+    return modelError('template-invalid', {
       why: `template: expansion:${place}: executing "expansion" at <${source}>: ${why}`,
     });
   }

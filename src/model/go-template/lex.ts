@@ -1,4 +1,5 @@
-import { Refusal } from '../../base/index.ts';
+import type { RucheError } from '../../base/index.ts';
+import { modelError } from '../errors.ts';
 import type { TemplateBudget } from './budget.ts';
 
 /** A word inside an action; `at` counts characters from the template's start. */
@@ -17,8 +18,8 @@ export type Piece =
 const MAX_TEMPLATE_CHARACTERS = 1024 * 1024;
 
 /** An error as Go's template package words it, of the template that Swarm calls `expansion`. */
-export function templateError(line: number, why: string): Refusal {
-  return new Refusal('template-invalid', { why: `template: expansion:${line}: ${why}` });
+export function templateError(line: number, why: string): RucheError {
+  return modelError('template-invalid', { why: `template: expansion:${line}: ${why}` });
 }
 
 const tokenForm =
@@ -95,7 +96,7 @@ function tokenOf(match: RegExpExecArray, at: number): Token | undefined {
   return sign === '(' || sign === ')' || sign === '|' ? { kind: sign, text: sign, at } : undefined;
 }
 
-function brokenAction(text: string, at: number): Refusal {
+function brokenAction(text: string, at: number): RucheError {
   const line = lineOf(text, at);
   const character = text.at(at);
   if (character === undefined) return templateError(line, 'unclosed action');

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { Refusal } from '../../base/index.ts';
+import { RucheError } from '../../base/index.ts';
 import { expandContainer, expandTemplate, type TemplateContext } from '../index.ts';
 
 const context: TemplateContext = {
@@ -112,7 +112,7 @@ describe('a template is refused with the words of Go', () => {
         try {
           expandTemplate(text, context);
         } catch (error) {
-          expect(error).toBeInstanceOf(Refusal);
+          expect(error).toBeInstanceOf(RucheError);
         }
       }),
       { numRuns: 1000 },

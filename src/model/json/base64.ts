@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { modelError } from '../errors.ts';
 
 const alphabet = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/';
 
@@ -12,13 +12,13 @@ export function readBase64(text: string): string {
   const offsets = [...text].flatMap((character, at) => (character === '\r' || character === '\n' ? [] : [at]));
   const offsetOf = (at: number) => offsets[at] ?? text.length;
   const bad = bare.search(/[^A-Za-z0-9+/]/);
-  if (bad === -1) throw new Refusal('json-base64', { offset: offsetOf(bare.length - (bare.length % 4)) });
+  if (bad === -1) throw modelError('json-base64', { offset: offsetOf(bare.length - (bare.length % 4)) });
   const isPadding = bare[bad] === '=' && bad % 4 >= 2;
-  if (!isPadding) throw new Refusal('json-base64', { offset: offsetOf(bad) });
+  if (!isPadding) throw modelError('json-base64', { offset: offsetOf(bad) });
   const padding = 4 - (bad % 4);
-  if (padding === 2 && bare[bad + 1] === undefined) throw new Refusal('json-base64', { offset: text.length });
-  if (padding === 2 && bare[bad + 1] !== '=') throw new Refusal('json-base64', { offset: offsetOf(bad + 1) - 1 });
-  throw new Refusal('json-base64', { offset: offsetOf(bad + padding) });
+  if (padding === 2 && bare[bad + 1] === undefined) throw modelError('json-base64', { offset: text.length });
+  if (padding === 2 && bare[bad + 1] !== '=') throw modelError('json-base64', { offset: offsetOf(bad + 1) - 1 });
+  throw modelError('json-base64', { offset: offsetOf(bad + padding) });
 }
 
 function withoutSpareBits(text: string): string {

@@ -1,5 +1,6 @@
 import type { Static, TSchema } from 'typebox';
-import { assert, Refusal } from '../../base/index.ts';
+import { assert, type RucheError } from '../../base/index.ts';
+import { modelError } from '../errors.ts';
 import { parseTimestamp } from '../timestamp.ts';
 import { readBase64 } from './base64.ts';
 import { integerRange } from './integer-range.ts';
@@ -18,7 +19,7 @@ const MAX_DOCUMENT_CHARACTERS = 16_000_000;
  * - what stands after the document is refused.
  */
 export function decodeJson<T extends TSchema>(schema: T, text: string): Static<T> {
-  if (text.length > MAX_DOCUMENT_CHARACTERS) throw new Refusal('json-too-large', { limit: MAX_DOCUMENT_CHARACTERS });
+  if (text.length > MAX_DOCUMENT_CHARACTERS) throw modelError('json-too-large', { limit: MAX_DOCUMENT_CHARACTERS });
   // Checked against the schema field by field below; the types of the two derive from one definition.
   return decode(factsOf(schema), parseJson(text), { path: '' }, undefined) as Static<T>;
 }
@@ -74,7 +75,7 @@ function decodeMap(facts: GoFacts, values: TSchema, json: Json, place: Place, be
   for (const [key, value] of json.members) {
     // The log's codec would give it back under another name.
     if (key === '__proto__')
-      throw new Refusal('never-works', { what: `the key "${key}" in ${place.path} can't be kept: choose another` });
+      throw modelError('never-works', { what: `the key "${key}" in ${place.path} can't be kept: choose another` });
     decoded.set(key, value.kind === 'null' ? zeroOf(inner) : decode(inner, value, place, undefined));
   }
   return Object.fromEntries(decoded);
@@ -91,7 +92,7 @@ function decodeScalar(facts: GoFacts, json: Json, place: Place): unknown {
   if (json.kind !== 'string') throw mismatch(json, facts, place);
   if (goType === '[]uint8') return readBase64(json.value);
   if (goType === 'time.Time' && parseTimestamp(json.value) === undefined) {
-    throw new Refusal('json-time', { value: json.value });
+    throw modelError('json-time', { value: json.value });
   }
   return json.value;
 }
@@ -133,10 +134,10 @@ function fieldNamed(properties: Readonly<Record<string, TSchema>>, key: string):
   return Object.keys(properties).find((name) => name.toLowerCase() === lowered);
 }
 
-function mismatch(json: Json, facts: GoFacts, place: Place, digits?: string): Refusal {
+function mismatch(json: Json, facts: GoFacts, place: Place, digits?: string): RucheError {
   const what = json.kind === 'number' && digits !== undefined ? `number ${digits}` : json.kind;
   const field = place.struct === undefined ? undefined : `${place.struct}.${place.path}`;
-  return new Refusal('json-type', { value: what, field, type: goTypeOf(facts) });
+  return modelError('json-type', { value: what, field, type: goTypeOf(facts) });
 }
 
 /** Go's name of a schema's type, e.g. `map[string]string`. */

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import type { TSchema } from 'typebox';
 import { describe, expect, test } from 'vitest';
-import { Refusal } from '../../base/index.ts';
+import { RucheError } from '../../base/index.ts';
 import { decodeJson, encodeJson, parseJson, secretSpecSchema, serviceSpecSchema, swarmSpecSchema } from '../index.ts';
 import { bool, bytes, duration, float32, int64, list, map, string, struct, time, uint16, uint64 } from './schema.ts';
 
@@ -24,7 +24,7 @@ const refusal = (text: string, schema: TSchema = sample): string => {
   try {
     decodeJson(schema, text);
   } catch (error) {
-    if (error instanceof Refusal) return `${error.kind}: ${error.message}`;
+    if (error instanceof RucheError) return `${error.kind}: ${error.message}`;
     throw error;
   }
   return 'accepted';
@@ -75,7 +75,7 @@ describe('syntax errors have the words of Go', () => {
         }
         const parse = () => parseJson(text, 'text');
         if (isJson) expect(parse).not.toThrow();
-        else expect(parse).toThrow(Refusal);
+        else expect(parse).toThrow(RucheError);
       }),
       { numRuns: 500 },
     );

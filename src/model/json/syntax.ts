@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { modelError } from '../errors.ts';
 
 /**
  * JSON as written: members in order with duplicates, numbers as their digits. Go decodes keys one after another, the last one wins
@@ -47,18 +47,18 @@ class Reader {
 
   document(): Json {
     this.#skipSpace();
-    if (this.#at >= this.#text.length) throw new Refusal(this.#source === 'stream' ? 'json-empty' : 'json-ended');
+    if (this.#at >= this.#text.length) throw modelError(this.#source === 'stream' ? 'json-empty' : 'json-ended');
     const value = this.#value(0);
     this.#skipSpace();
     if (this.#at < this.#text.length) {
-      if (this.#source === 'stream') throw new Refusal('json-trailing');
+      if (this.#source === 'stream') throw modelError('json-trailing');
       this.#unexpected('after top-level value');
     }
     return value;
   }
 
   #value(depth: number): Json {
-    if (depth > MAX_DEPTH) throw new Refusal('json-too-deep');
+    if (depth > MAX_DEPTH) throw modelError('json-too-deep');
     const first = this.#peek();
     if (first === '{') return this.#object(depth);
     if (first === '[') return this.#array(depth);
@@ -193,11 +193,11 @@ class Reader {
   }
 
   #ended(): never {
-    throw new Refusal(this.#source === 'stream' ? 'json-cut' : 'json-ended');
+    throw modelError(this.#source === 'stream' ? 'json-cut' : 'json-ended');
   }
 
   #unexpected(where: string): never {
-    throw new Refusal('json-syntax', { character: quoteCharacter(this.#text.codePointAt(this.#at) ?? 0), where });
+    throw modelError('json-syntax', { character: quoteCharacter(this.#text.codePointAt(this.#at) ?? 0), where });
   }
 }
 

@@ -1,4 +1,5 @@
-import { type Instant, Refusal } from '../../base/index.ts';
+import type { Instant } from '../../base/index.ts';
+import { modelError } from '../errors.ts';
 import type { NetworkId } from '../ids.ts';
 import type { ServiceSpec } from '../service/service-spec.ts';
 import type { NetworkSpec } from './network.ts';
@@ -59,8 +60,7 @@ export function chosenVxlanIds(options: Readonly<Record<string, string>> | undef
   if (text === '') return [];
   return text.split(',').map((part) => {
     const id = /^\s*\d{1,8}\s*$/.test(part) ? Number(part) : 0;
-    if (id < 1 || id > LAST_VXLAN_ID)
-      throw new Refusal('vxlan-id-invalid', { value: part.trim(), last: LAST_VXLAN_ID });
+    if (id < 1 || id > LAST_VXLAN_ID) throw modelError('vxlan-id-invalid', { value: part.trim(), last: LAST_VXLAN_ID });
     return id;
   });
 }

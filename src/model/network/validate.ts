@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { modelError } from '../errors.ts';
 import { canonical } from '../json/canonical.ts';
 import { checkDnsName } from '../names.ts';
 import { addressBits, type Cidr, cidrContains, parseCidr } from './address.ts';
@@ -18,20 +18,20 @@ export function acceptNetworkSpec(
   apiMinor?: number,
   isPlugin: (driver: string) => boolean = () => false,
 ): NetworkSpec {
-  if ((sent.Name ?? '') === '') throw new Refusal('network-name-invalid', { name: '' });
+  if ((sent.Name ?? '') === '') throw modelError('network-name-invalid', { name: '' });
   const driver = sent.Driver || 'overlay';
-  if (!drivers.has(driver) && !isPlugin(driver)) throw new Refusal('network-driver-unknown', { name: driver });
-  if (driver === 'overlay' && sent.Scope === 'local') throw new Refusal('network-scope-downgrade');
-  if (sent.Ingress === true && driver !== 'overlay') throw new Refusal('ingress-not-global');
+  if (!drivers.has(driver) && !isPlugin(driver)) throw modelError('network-driver-unknown', { name: driver });
+  if (driver === 'overlay' && sent.Scope === 'local') throw modelError('network-scope-downgrade');
+  if (sent.Ingress === true && driver !== 'overlay') throw modelError('ingress-not-global');
   for (const { Subnet: subnet = '' } of sent.IPAM?.Config ?? []) {
-    if (subnet !== '' && parseCidr(subnet) === undefined) throw new Refusal('subnet-invalid', { subnet });
+    if (subnet !== '' && parseCidr(subnet) === undefined) throw modelError('subnet-invalid', { subnet });
   }
   checkDnsName(sent.Name);
   const ipamDriver = sent.IPAM?.Driver ?? '';
-  if (ipamDriver !== '' && ipamDriver !== 'default') throw new Refusal('ipam-driver-unknown', { name: ipamDriver });
+  if (ipamDriver !== '' && ipamDriver !== 'default') throw modelError('ipam-driver-unknown', { name: ipamDriver });
   for (const config of sent.IPAM?.Config ?? [])
     checkPool(config.Subnet ?? '', config.IPRange ?? '', config.Gateway ?? '');
-  if (sent.Ingress === true && sent.Attachable === true) throw new Refusal('ingress-attachable');
+  if (sent.Ingress === true && sent.Attachable === true) throw modelError('ingress-attachable');
   const spec = canonicalNetworkSpec(sent, apiMinor);
   if (spec.ConfigFrom?.Network !== undefined) checkSettingsFrom(spec);
   if (isClusterWide(spec) || driver === 'bridge') checkPossible(spec);
@@ -43,7 +43,7 @@ function checkSettingsFrom(spec: NetworkSpec): void {
   const { EnableIPv6, IPAM, Labels, Options } = spec;
   if (isClusterWide(spec)) never('an overlay network is the same on all nodes: leave out --config-from');
   const isSet = [IPAM?.Config, IPAM?.Options, Labels, Options].some((one) => Object.keys(one ?? {}).length > 0);
-  if (isSet || EnableIPv6 === true) throw new Refusal('network-config-twice');
+  if (isSet || EnableIPv6 === true) throw modelError('network-config-twice');
 }
 
 /** The subnets that a user asks for, in order. */
@@ -102,7 +102,7 @@ function checkMtu(text: string | undefined, hasIpv6: boolean): void {
 }
 
 function never(what: string): never {
-  throw new Refusal('never-works', { what: `network: ${what}` });
+  throw modelError('never-works', { what: `network: ${what}` });
 }
 
 /** How many VXLAN segments subnets take: the first of each family share one, the second another. One where none is named. */
@@ -115,13 +115,13 @@ function checkPool(subnet: string, range: string, gateway: string): void {
   const cidr = parseCidr(subnet);
   if (range !== '') {
     const inner = parseCidr(range);
-    if (inner === undefined) throw new Refusal('ip-range-invalid', { range });
-    if (!holds(cidr, inner.bits)) throw new Refusal('ip-range-outside', { subnet, range });
+    if (inner === undefined) throw modelError('ip-range-invalid', { range });
+    if (!holds(cidr, inner.bits)) throw modelError('ip-range-outside', { subnet, range });
   }
   if (gateway !== '') {
     const bits = addressBits(gateway);
-    if (bits === undefined) throw new Refusal('gateway-invalid', { gateway });
-    if (!holds(cidr, bits)) throw new Refusal('gateway-outside', { subnet, gateway });
+    if (bits === undefined) throw modelError('gateway-invalid', { gateway });
+    if (!holds(cidr, bits)) throw modelError('gateway-outside', { subnet, gateway });
   }
 }
 

@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { modelError } from '../errors.ts';
 import { addressBits } from '../network/address.ts';
 import type { Node } from './node.ts';
 
@@ -21,12 +21,12 @@ export function parseConstraints(expressions: readonly string[]): readonly Const
 function parseConstraint(expression: string): Constraint {
   // `==` is looked for first wherever it stands, so `a!=b==c` has the key `a!=b`.
   const operator = ['==', '!='].find((candidate) => expression.includes(candidate));
-  if (operator === undefined) throw new Refusal('constraint-no-operator');
+  if (operator === undefined) throw modelError('constraint-no-operator');
   const at = expression.indexOf(operator);
   const key = expression.slice(0, at).trim();
   const value = expression.slice(at + operator.length).trim();
-  if (!keyForm.test(key)) throw new Refusal('constraint-key-invalid', { key });
-  if (!valueForm.test(value)) throw new Refusal('constraint-value-invalid', { value });
+  if (!keyForm.test(key)) throw modelError('constraint-key-invalid', { key });
+  if (!valueForm.test(value)) throw modelError('constraint-value-invalid', { value });
   return { key, isEqual: operator === '==', value };
 }
 

@@ -1,13 +1,14 @@
-import { assert, Refusal } from '../../base/index.ts';
+import { assert } from '../../base/index.ts';
+import { modelError } from '../errors.ts';
 import { canonical } from '../json/canonical.ts';
 import { type NodeSpec, nodeSpecSchema } from './node.ts';
 
 /** A node's spec as it is stored; an update needs the whole of it. */
 export function acceptNodeSpec(sent: NodeSpec): NodeSpec {
   const role: string = sent.Role ?? '';
-  if (!['worker', 'manager'].includes(role.toLowerCase())) throw new Refusal('node-role-invalid', { value: role });
+  if (!['worker', 'manager'].includes(role.toLowerCase())) throw modelError('node-role-invalid', { value: role });
   const availability: string = sent.Availability ?? '';
-  if (!isAvailability(availability)) throw new Refusal('node-availability-invalid', { value: availability });
+  if (!isAvailability(availability)) throw modelError('node-availability-invalid', { value: availability });
   return canonicalNodeSpec(sent);
 }
 

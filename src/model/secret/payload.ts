@@ -1,5 +1,5 @@
-import { Refusal } from '../../base/index.ts';
 import type { Config } from '../config/config.ts';
+import { modelError } from '../errors.ts';
 import { map, string, struct } from '../json/schema.ts';
 import type { Secret } from './secret.ts';
 
@@ -28,14 +28,14 @@ export function checkOnlyLabels(
   sent: { readonly Name?: string; readonly Data?: string },
 ): void {
   const isSameData = sent.Data === undefined || sent.Data === '' || sent.Data === stored.Data;
-  if (sent.Name !== stored.Name || !isSameData) throw new Refusal('only-labels');
+  if (sent.Name !== stored.Name || !isSameData) throw modelError('only-labels');
 }
 
 /** Swarm takes any driver and fails when a task starts; refused here on purpose. An empty one means none. */
 export function checkTemplating({ Templating }: { readonly Templating?: { readonly Name?: string } }): void {
   const name = Templating?.Name ?? '';
   if (name !== '' && name !== 'golang') {
-    throw new Refusal('never-works', {
+    throw modelError('never-works', {
       what: `unknown templating driver ${JSON.stringify(name)}: the only one is golang`,
     });
   }

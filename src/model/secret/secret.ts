@@ -1,5 +1,5 @@
 import type { Static } from 'typebox';
-import { Refusal } from '../../base/index.ts';
+import { modelError } from '../errors.ts';
 import type { SecretId } from '../ids.ts';
 import { show } from '../json/api-form.ts';
 import { canonical } from '../json/canonical.ts';
@@ -59,10 +59,10 @@ export function acceptSecretSpec(sent: SecretSpec, apiMinor?: number): SecretSpe
   checkSecretName(spec.Name);
   if (spec.Driver !== undefined) {
     const name = spec.Driver.Name ?? '';
-    if (name === '') throw new Refusal('secret-driver-name');
-    throw new Refusal('secret-driver-unknown', { name });
+    if (name === '') throw modelError('secret-driver-name');
+    throw modelError('secret-driver-unknown', { name });
   }
-  if (!isWithin(spec.Data, SECRET_LIMIT_BYTES)) throw new Refusal('secret-data-size');
+  if (!isWithin(spec.Data, SECRET_LIMIT_BYTES)) throw modelError('secret-data-size');
   checkTemplating(spec);
   return spec;
 }

@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { modelError } from '../errors.ts';
 import type { ContainerSpec, Mount } from './container-spec.ts';
 import type { ServiceSpec, TaskSpec, UpdateConfig } from './service-spec.ts';
 
@@ -18,20 +18,20 @@ export function checkConversion(spec: ServiceSpec, apiMinor: number): void {
   checkWord(spec.EndpointSpec?.Mode, ['vip', 'dnsrr'], 'resolution-mode-invalid');
   const { Replicated, Global, ReplicatedJob, GlobalJob } = spec.Mode ?? {};
   const modes = [Replicated, Global, ReplicatedJob, GlobalJob].filter((mode) => mode !== undefined);
-  if (modes.length > 1) throw new Refusal('service-modes');
+  if (modes.length > 1) throw modelError('service-modes');
 }
 
 function checkRuntime(spec: ServiceSpec, task: TaskSpec, apiMinor: number): void {
   const runtime: string = task.Runtime ?? '';
   if (runtime === '' || runtime === 'container') {
-    if (task.ContainerSpec === undefined) throw new Refusal('runtime-mismatch');
+    if (task.ContainerSpec === undefined) throw modelError('runtime-mismatch');
     checkContainer(task.ContainerSpec, apiMinor);
     return;
   }
-  if (runtime !== 'plugin') throw new Refusal('runtime-unsupported');
-  if (task.PluginSpec === undefined) throw new Refusal('runtime-mismatch');
-  if (spec.Mode?.Replicated !== undefined) throw new Refusal('plugin-mode');
-  throw new Refusal('plugin-experimental');
+  if (runtime !== 'plugin') throw modelError('runtime-unsupported');
+  if (task.PluginSpec === undefined) throw modelError('runtime-mismatch');
+  if (spec.Mode?.Replicated !== undefined) throw modelError('plugin-mode');
+  throw modelError('plugin-experimental');
 }
 
 function checkContainer(container: ContainerSpec, apiMinor: number): void {
@@ -39,16 +39,16 @@ function checkContainer(container: ContainerSpec, apiMinor: number): void {
   if (CredentialSpec !== undefined) {
     const { Config = '', File = '', Registry = '' } = CredentialSpec;
     const why = credentialProblem(Config, File, Registry);
-    if (why !== undefined) throw new Refusal('credential-spec-invalid', { why });
+    if (why !== undefined) throw modelError('credential-spec-invalid', { why });
   }
   checkWord(Seccomp?.Mode, ['default', 'unconfined', 'custom'], 'seccomp-mode-invalid');
   checkWord(AppArmor?.Mode, ['default', 'disabled'], 'apparmor-mode-invalid');
   for (const { File, Runtime } of container.Configs ?? []) {
     if (File === undefined && Runtime === undefined) {
-      throw new Refusal('config-reference-invalid', { why: 'either File or Runtime should be set' });
+      throw modelError('config-reference-invalid', { why: 'either File or Runtime should be set' });
     }
     if (File !== undefined && Runtime !== undefined) {
-      throw new Refusal('config-reference-invalid', { why: 'cannot specify both File and Runtime' });
+      throw modelError('config-reference-invalid', { why: 'cannot specify both File and Runtime' });
     }
   }
   for (const mount of container.Mounts ?? []) checkMount(mount, apiMinor);
@@ -67,10 +67,10 @@ const propagations = ['private', 'rprivate', 'shared', 'rshared', 'slave', 'rsla
 function checkMount(mount: Mount, apiMinor: number): void {
   const types = ['bind', 'volume', 'tmpfs', 'npipe', ...(apiMinor >= CLUSTER_MOUNTS_MINOR ? ['cluster'] : [])];
   const type: string = mount.Type ?? '';
-  if (type !== '' && !types.includes(type.toLowerCase())) throw new Refusal('mount-type-invalid', { value: type });
+  if (type !== '' && !types.includes(type.toLowerCase())) throw modelError('mount-type-invalid', { value: type });
   const propagation: string = mount.BindOptions?.Propagation ?? '';
   if (propagation !== '' && !propagations.includes(propagation.toLowerCase())) {
-    throw new Refusal('mount-propagation-invalid', { value: propagation });
+    throw modelError('mount-propagation-invalid', { value: propagation });
   }
 }
 
@@ -88,5 +88,5 @@ type WordCode =
   | 'update-order-invalid';
 
 function checkWord(value: string | undefined, known: readonly string[], code: WordCode): void {
-  if (value !== undefined && value !== '' && !known.includes(value)) throw new Refusal(code, { value });
+  if (value !== undefined && value !== '' && !known.includes(value)) throw modelError(code, { value });
 }

@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { modelError } from '../errors.ts';
 import { addressBits } from '../network/address.ts';
 import type { ContainerSpec, Healthcheck, ResourceRequirements } from './container-spec.ts';
 import type { ServiceSpec } from './service-spec.ts';
@@ -28,7 +28,7 @@ export function checkPossible(spec: ServiceSpec): void {
 }
 
 function never(what: string): never {
-  throw new Refusal('never-works', { what });
+  throw modelError('never-works', { what });
 }
 
 function checkRollback({ RollbackConfig: config = {} }: ServiceSpec): void {

@@ -1,5 +1,5 @@
-import { Refusal } from '../../base/index.ts';
 import { parseDuration } from '../duration.ts';
+import { modelError } from '../errors.ts';
 import { nearestName } from '../nearest.ts';
 import { meshModes, parseMeshModes } from './mesh.ts';
 import type { ServiceSpec } from './service-spec.ts';
@@ -85,9 +85,9 @@ export function checkLabels(labels: Readonly<Record<string, string>>, rules: Rul
     if (!label.startsWith(PREFIX)) continue;
     const rule = Object.hasOwn(rules, label) ? rules[label] : undefined;
     if (rule === undefined)
-      throw new Refusal('label-unknown', { label, nearest: nearestName(label, Object.keys(rules)) });
+      throw modelError('label-unknown', { label, nearest: nearestName(label, Object.keys(rules)) });
     const expected = expectedInstead(rule, value);
-    if (expected !== undefined) throw new Refusal('label-value-invalid', { label, value, expected });
+    if (expected !== undefined) throw modelError('label-value-invalid', { label, value, expected });
   }
 }
 

@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { modelError } from '../errors.ts';
 import type { PayloadKind } from '../secret/payload.ts';
 import type { ContainerSpec } from './container-spec.ts';
 
@@ -53,7 +53,7 @@ export function checkPayloadFiles(container: ContainerSpec): void {
   for (const [at, { who, key }] of files.entries()) {
     const next = files[at + 1];
     if (next?.key.startsWith(key))
-      throw new Refusal('never-works', { what: `${who} is in the way of ${next.who}: give one another target` });
+      throw modelError('never-works', { what: `${who} is in the way of ${next.who}: give one another target` });
   }
 }
 
@@ -61,7 +61,7 @@ function fileOf(kind: PayloadKind, id: string, name: string, file: FileTarget): 
   const { Name: target = '', UID = '', GID = '', Mode = 0 } = file;
   const path = cleanPath(target.startsWith('/') ? target : `${folders[kind]}/${target}`);
   if (neverFiles.has(path) || path.includes('\0') || path.split('/').some((part) => part.length > MAX_NAME_BYTES))
-    throw new Refusal('never-works', { what: `the target ${JSON.stringify(target)} of ${kind} ${name} names no file` });
+    throw modelError('never-works', { what: `the target ${JSON.stringify(target)} of ${kind} ${name} names no file` });
   const uid = ownerId(UID, `uid of ${kind} ${name}`);
   const gid = ownerId(GID, `gid of ${kind} ${name}`);
   return { kind, id, name, target, path, uid, gid, mode: Mode & PERMISSIONS };
@@ -69,7 +69,7 @@ function fileOf(kind: PayloadKind, id: string, name: string, file: FileTarget): 
 
 function ownerId(text: string, what: string): number {
   if (/^[0-9]*$/.test(text) && Number(text) <= MAX_OWNER_ID) return Number(text);
-  throw new Refusal('never-works', {
+  throw modelError('never-works', {
     what: `the ${what} is ${JSON.stringify(text)}: give a number up to ${MAX_OWNER_ID}, names are not looked up`,
   });
 }

@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { modelError } from '../errors.ts';
 import type { ServiceId } from '../ids.ts';
 import type { PortConfig, ServiceSpec } from './service-spec.ts';
 
@@ -23,9 +23,9 @@ export function checkPortConflicts(spec: ServiceSpec, others: Iterable<PortHolde
       const isHost = held.PublishMode === 'host';
       const clash = (isHost ? ingress : all).get(portKey(held));
       if (clash === undefined) continue;
-      throw new Refusal('port-in-use', {
-        port: clash.PublishedPort,
-        service: other.Spec.Name,
+      throw modelError('port-in-use', {
+        port: clash.PublishedPort ?? 0,
+        service: other.Spec.Name ?? '',
         id: other.ID,
         how: isHost ? 'a host-published' : 'an ingress',
       });

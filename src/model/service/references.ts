@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { modelError } from '../errors.ts';
 import type { ContainerSpec } from './container-spec.ts';
 import { checkPayloadFiles } from './payload-files.ts';
 import type { ServiceSpec } from './service-spec.ts';
@@ -34,7 +34,7 @@ export function checkReferencesExist(
   const missing = references.filter((reference) => !exists(reference));
   if (missing.length === 0) return;
   const names = missing.map(({ name }) => name).join(', ');
-  throw new Refusal('references-not-found', { object, names, isMany: missing.length > 1 });
+  throw modelError('references-not-found', { object, names, isMany: missing.length > 1 });
 }
 
 /** Refuses to remove a secret or config that the current spec of a service refers to, naming the services (Swarm's text). */
@@ -51,7 +51,7 @@ export function checkUnused(
   }
   if (users.length === 0) return;
   const facts = { object, name: target.name, services: users.sort().join(', '), isMany: users.length > 1 };
-  throw new Refusal('object-in-use', facts);
+  throw modelError('object-in-use', facts);
 }
 
 /** Refuses references to secrets and configs that Swarm calls malformed, and a credential spec whose config is not among them. */
@@ -62,7 +62,7 @@ export function checkReferences(container: ContainerSpec): void {
   const id = container.Privileges?.CredentialSpec?.Config ?? '';
   if (id === '') return;
   const isThere = configsOf(container).some((config) => config.isRuntime && config.id === id);
-  if (!isThere) throw new Refusal('credential-config-missing', { id });
+  if (!isThere) throw modelError('credential-config-missing', { id });
 }
 
 function secretsOf(container: ContainerSpec): readonly FileReference[] {
@@ -80,13 +80,13 @@ function configsOf(container: ContainerSpec): readonly FileReference[] {
 function checkFiles(object: 'secret' | 'config', references: readonly FileReference[]): void {
   const takenBy = new Map<string, string>();
   for (const { id, name, file, isRuntime } of references) {
-    if (id === '' || name === '') throw new Refusal('reference-malformed', { object });
+    if (id === '' || name === '') throw modelError('reference-malformed', { object });
     if (isRuntime) continue;
-    if (file === undefined) throw new Refusal('reference-no-target', { object });
+    if (file === undefined) throw modelError('reference-no-target', { object });
     const target = file.Name ?? '';
-    if (target === '') throw new Refusal('reference-no-file-name', { object });
+    if (target === '') throw modelError('reference-no-file-name', { object });
     const first = takenBy.get(target);
-    if (first !== undefined) throw new Refusal('reference-conflict', { object, first, second: name, target });
+    if (first !== undefined) throw modelError('reference-conflict', { object, first, second: name, target });
     takenBy.set(target, name);
   }
 }

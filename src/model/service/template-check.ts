@@ -1,4 +1,5 @@
-import { Refusal } from '../../base/index.ts';
+import { RucheError } from '../../base/index.ts';
+import { modelError } from '../errors.ts';
 import { TemplateBudget } from '../go-template/budget.ts';
 import { expandTemplate, type TemplateContext } from '../go-template/expand.ts';
 import type { ContainerSpec, Mount } from './container-spec.ts';
@@ -69,7 +70,7 @@ function prefixed<T>(prefix: string, make: () => T): T {
   try {
     return make();
   } catch (cause) {
-    if (!(cause instanceof Refusal) || cause.code !== 'template-invalid') throw cause;
-    throw new Refusal('template-invalid', { why: `${prefix}: ${cause.facts.why}`, cause });
+    if (!(cause instanceof RucheError) || cause.code !== 'template-invalid') throw cause;
+    throw modelError('template-invalid', { why: `${prefix}: ${cause.params.why}`, cause });
   }
 }

@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { modelError } from '../errors.ts';
 import { canonical } from '../json/canonical.ts';
 import type { Integer } from '../json/schema.ts';
 import { checkDnsName } from '../names.ts';
@@ -6,8 +6,8 @@ import { parseConstraints } from '../node/constraint.ts';
 import { convertedServiceSpec } from './canonical.ts';
 import type { ContainerSpec, Healthcheck, ResourceRequirements } from './container-spec.ts';
 import { checkConversion } from './convert-checks.ts';
-import { isImageName } from './image-name.ts';
 import { checkPossible } from './feasibility.ts';
+import { isImageName } from './image-name.ts';
 import { checkLabels } from './labels.ts';
 import { checkReferences } from './references.ts';
 import {
@@ -45,7 +45,7 @@ export function checkServiceSpec(spec: ServiceSpec): void {
   checkTask(spec.TaskTemplate ?? {});
   checkMode(spec.Mode ?? {});
   if (spec.Mode?.ReplicatedJob !== undefined || spec.Mode?.GlobalJob !== undefined) {
-    if (spec.UpdateConfig !== undefined) throw new Refusal('job-update-config');
+    if (spec.UpdateConfig !== undefined) throw modelError('job-update-config');
   } else checkUpdate(spec.UpdateConfig);
   checkEndpoint(spec.EndpointSpec);
   checkLabels(spec.Labels ?? {});
@@ -65,14 +65,14 @@ function checkTask(task: TaskSpec): void {
 function checkResources(resources: ResourceRequirements): void {
   for (const { NanoCPUs = 0, MemoryBytes = 0 } of [resources.Limits ?? {}, resources.Reservations ?? {}]) {
     if (NanoCPUs !== 0 && NanoCPUs < MIN_NANO_CPUS) {
-      throw new Refusal('cpu-too-small', { cpus: formatFloat(Number(NanoCPUs) / 1e9) });
+      throw modelError('cpu-too-small', { cpus: formatFloat(Number(NanoCPUs) / 1e9) });
     }
     if (MemoryBytes !== 0 && MemoryBytes < MIN_MEMORY_BYTES) {
-      throw new Refusal('memory-too-small', { bytes: String(MemoryBytes) });
+      throw modelError('memory-too-small', { bytes: String(MemoryBytes) });
     }
   }
   const memory = resources.Limits?.MemoryBytes ?? 0;
-  if (resources.SwapBytes !== undefined && memory === 0) throw new Refusal('swap-without-limit');
+  if (resources.SwapBytes !== undefined && memory === 0) throw modelError('swap-without-limit');
 }
 
 /** A float as Go's `%g` prints it. */
@@ -84,16 +84,16 @@ function formatFloat(value: number): string {
 }
 
 function checkDuration(value: Integer | undefined, name: string): void {
-  if (value !== undefined && value < 0) throw new Refusal('duration-negative', { name });
+  if (value !== undefined && value < 0) throw modelError('duration-negative', { name });
 }
 
 function checkContainer(container: ContainerSpec): void {
   checkTemplates(container);
-  if (container.Image === undefined) throw new Refusal('image-missing');
-  if (!isImageName(container.Image)) throw new Refusal('image-invalid', { image: container.Image });
+  if (container.Image === undefined) throw modelError('image-missing');
+  if (!isImageName(container.Image)) throw modelError('image-invalid', { image: container.Image });
   const targets = new Set<string>();
   for (const { Target: target = '' } of container.Mounts ?? []) {
-    if (targets.has(target)) throw new Refusal('mount-duplicate', { target });
+    if (targets.has(target)) throw modelError('mount-duplicate', { target });
     targets.add(target);
   }
   checkHealthcheck(container.Healthcheck ?? {});
@@ -102,31 +102,31 @@ function checkContainer(container: ContainerSpec): void {
 function checkHealthcheck(check: Healthcheck): void {
   for (const name of ['Interval', 'Timeout', 'StartPeriod', 'StartInterval'] as const) {
     const value = check[name] ?? 0;
-    if (value !== 0 && value < MIN_HEALTH_NS) throw new Refusal('healthcheck-too-short', { name });
+    if (value !== 0 && value < MIN_HEALTH_NS) throw modelError('healthcheck-too-short', { name });
   }
-  if ((check.Retries ?? 0) < 0) throw new Refusal('healthcheck-retries');
+  if ((check.Retries ?? 0) < 0) throw modelError('healthcheck-retries');
 }
 
 function checkMode(mode: ServiceMode): void {
-  if ((mode.Replicated?.Replicas ?? 0) > MAX_COUNT) throw new Refusal('replicas-invalid');
-  if ((mode.ReplicatedJob?.MaxConcurrent ?? 0) > MAX_COUNT) throw new Refusal('job-concurrency-invalid');
-  if ((mode.ReplicatedJob?.TotalCompletions ?? 0) > MAX_COUNT) throw new Refusal('job-completions-invalid');
+  if ((mode.Replicated?.Replicas ?? 0) > MAX_COUNT) throw modelError('replicas-invalid');
+  if ((mode.ReplicatedJob?.MaxConcurrent ?? 0) > MAX_COUNT) throw modelError('job-concurrency-invalid');
+  if ((mode.ReplicatedJob?.TotalCompletions ?? 0) > MAX_COUNT) throw modelError('job-completions-invalid');
 }
 
 function checkUpdate(config: UpdateConfig | undefined): void {
   checkDuration(config?.Delay, 'update-delay');
   checkDuration(config?.Monitor, 'update-monitor');
   const ratio = config?.MaxFailureRatio ?? 0;
-  if (ratio < 0 || ratio > 1) throw new Refusal('failure-ratio-invalid');
+  if (ratio < 0 || ratio > 1) throw modelError('failure-ratio-invalid');
 }
 
 function checkEndpoint(endpoint: EndpointSpec | undefined): void {
   const published = new Set<string>();
   for (const port of endpoint?.Ports ?? []) {
-    if (endpoint?.Mode === 'dnsrr' && port.PublishMode === 'ingress') throw new Refusal('ports-dnsrr');
+    if (endpoint?.Mode === 'dnsrr' && port.PublishMode === 'ingress') throw modelError('ports-dnsrr');
     if (port.PublishedPort === undefined) continue;
     const key = `${port.PublishedPort}/${port.Protocol}`;
-    if (published.has(key)) throw new Refusal('ports-duplicate');
+    if (published.has(key)) throw modelError('ports-duplicate');
     published.add(key);
   }
 }

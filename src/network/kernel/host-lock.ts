@@ -1,8 +1,9 @@
 import { closeSync, existsSync, openSync } from 'node:fs';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
-import { Unavailable } from '../../base/index.ts';
+import { isRetryable, RucheError } from '../../base/index.ts';
 import { replaceFile, tryLock } from '../../os/index.ts';
+import { networkError } from '../errors.ts';
 import { isOwnNamespace, LINK_PREFIX } from '../plan/names.ts';
 import type { RunOnText } from './kernel.ts';
 
@@ -63,7 +64,7 @@ export class MachineHold {
       await this.take();
       return true;
     } catch (error) {
-      if (error instanceof Unavailable && error.code === 'networks-of-another-daemon') return false;
+      if (error instanceof RucheError && error.code === 'networks-of-another-daemon') return false;
       throw error;
     }
   }
@@ -72,12 +73,12 @@ export class MachineHold {
     if (this.#holder !== undefined) return;
     const holder = openSync(this.#options.lockPath ?? LOCK, 'r');
     try {
-      if (!(await tryLock(holder))) throw new Unavailable('networks-of-another-daemon');
+      if (!(await tryLock(holder))) throw networkError('networks-of-another-daemon');
       await this.#refuseLinksOfOthers();
       await this.#noteClosedLinks();
     } catch (cause) {
       closeSync(holder);
-      throw cause instanceof Unavailable ? cause : new Unavailable('network-not-as-planned', { cause });
+      throw isRetryable(cause) ? cause : networkError('network-not-as-planned', { cause });
     }
     this.#holder = holder;
   }
@@ -88,7 +89,7 @@ export class MachineHold {
     const links = await run(['ip', '-o', 'link', 'show', 'type', 'veth'], '');
     for (const [, name = '', namespace = ''] of links.matchAll(/^\d+: (\S+) .* link-netns (\S+)/gm))
       if (name.startsWith(LINK_PREFIX) && !isOwnNamespace(owner, namespace))
-        throw new Unavailable('networks-of-another-daemon', { namespace });
+        throw networkError('networks-of-another-daemon', { namespace });
   }
 
   async #noteClosedLinks(): Promise<void> {

@@ -1,4 +1,4 @@
-import { Unavailable } from '../../base/index.ts';
+import { networkError } from '../errors.ts';
 import type { Batch } from '../plan/batch.ts';
 import { differences, leadsTo, type NodeState, unsettledTasks, withoutLinks } from '../plan/diff.ts';
 import type { Item, Link } from '../plan/items.ts';
@@ -103,7 +103,7 @@ export class NetworkKernel {
         }
       made = isDone && made !== undefined ? reached : undefined;
     }
-    throw new Unavailable('network-not-as-planned', { cause: failure });
+    throw networkError('network-not-as-planned', { cause: failure });
   }
 
   /** Whether there is a sandbox, also of an earlier process that did not get to its removal. Reads one directory. */

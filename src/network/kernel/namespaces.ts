@@ -1,5 +1,5 @@
 import { readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
-import { Refusal, Unavailable } from '../../base/index.ts';
+import { networkError } from '../errors.ts';
 
 /** Where `ip netns` keeps named namespaces; the directory is a shared mount, so that a removal reaches every mount namespace. */
 const NAMESPACE_DIRECTORY = '/run/netns';
@@ -46,7 +46,7 @@ export class NetworkNamespaces {
 
   /** Path of a namespace, whether it is there or not. */
   path(name: string): string {
-    if (!NAME.test(name)) throw new Refusal('network-namespace-name-invalid', { name });
+    if (!NAME.test(name)) throw networkError('network-namespace-name-invalid', { name });
     return `${this.#directory}/${name}`;
   }
 
@@ -120,6 +120,6 @@ export class NetworkNamespaces {
       cause = failure;
       why = failure instanceof Error ? failure.message : String(failure);
     }
-    throw new Unavailable('network-namespace-failed', { name, why, cause });
+    throw networkError('network-namespace-failed', { name, why, cause });
   }
 }

@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { type Clock, type Line, Unavailable } from '../../base/index.ts';
+import type { Clock, Line } from '../../base/index.ts';
+import { networkError } from '../errors.ts';
 import { lineOver, type Order, type Reply } from './protocol.ts';
 
 /** A keeper that says nothing for so long hangs, ms. The longest that it is busy is while it starts another one. */
@@ -33,7 +34,7 @@ export class KeeperLink {
       why = error.message;
     });
     socket.on('close', () => {
-      for (const { reject } of this.#waiting.splice(0)) reject(new Unavailable('network-keeper-failed', { why }));
+      for (const { reject } of this.#waiting.splice(0)) reject(networkError('network-keeper-failed', { why }));
       options.onEnd(this);
     });
     this.#line.listen((reply) => this.#take(reply));
@@ -65,7 +66,7 @@ export class KeeperLink {
   #answer(): Promise<readonly string[]> {
     const waiting = Promise.withResolvers<readonly string[]>();
     this.#waiting.push(waiting);
-    const error = new Unavailable('network-keeper-failed', { why: 'it hangs' });
+    const error = networkError('network-keeper-failed', { why: 'it hangs' });
     const cancel = this.#options.clock.after(PATIENCE_MS, () => this.#socket.destroy(error));
     return waiting.promise.finally(cancel);
   }
@@ -79,6 +80,6 @@ export class KeeperLink {
     if (reply.kind === 'hello') this.program = reply.program;
     const { error: why, taken = [] } = reply.kind === 'done' ? reply : {};
     if (why === undefined) waiting?.resolve(taken);
-    else waiting?.reject(new Unavailable('network-keeper-failed', { why }));
+    else waiting?.reject(networkError('network-keeper-failed', { why }));
   }
 }

@@ -1,8 +1,9 @@
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { type Cancel, type Clock, messageOf, Unavailable } from '../../base/index.ts';
+import { type Cancel, type Clock, messageOf } from '../../base/index.ts';
 import type { NetworkFact, NodeId } from '../../model/index.ts';
 import { findHelperProcesses, helperProgram, killNow, releaseHelper, waitUntilReady } from '../../os/index.ts';
+import { networkError } from '../errors.ts';
 import type { Relay } from '../ports/backends.ts';
 import { KeeperLink } from './connection.ts';
 import { startNetd } from './protocol.ts';
@@ -170,11 +171,11 @@ export class NodeKeeper {
     try {
       await waitUntilReady('netd', child);
     } catch (cause) {
-      throw new Unavailable('network-keeper-failed', { why: messageOf(cause), cause });
+      throw networkError('network-keeper-failed', { why: messageOf(cause), cause });
     }
     releaseHelper(child);
     const link = await this.#open();
-    if (link === undefined) throw new Unavailable('network-keeper-failed', { why: 'it ended' });
+    if (link === undefined) throw networkError('network-keeper-failed', { why: 'it ended' });
     return link;
   }
 
@@ -208,7 +209,7 @@ async function killNetd(path: string, clock: Clock): Promise<void> {
   for (let polls = 0; ; polls++) {
     const pids = await findHelperProcesses('netd', path);
     if (pids[0] === undefined) return;
-    if (polls === MAX_EXIT_POLLS) throw new Unavailable('network-keeper-stays', { pid: pids[0] });
+    if (polls === MAX_EXIT_POLLS) throw networkError('network-keeper-stays', { pid: pids[0] });
     for (const pid of pids) killNow(pid);
     await new Promise<void>((resolve) => clock.after(EXIT_POLL_MS, resolve));
   }

@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest';
-import { Refusal } from '../../base/index.ts';
 import {
   MTU_OPTION,
   type NetworkFact,
@@ -11,6 +10,7 @@ import {
   type ServiceId,
   type TaskId,
 } from '../../model/index.ts';
+import { nodeError } from '../../node/index.ts';
 import { type BridgeLeases, displacedTasks, withBridges } from './bridges.ts';
 import { knownNetworks } from './build-desired-state.ts';
 import { planNode } from './plan.ts';
@@ -34,7 +34,7 @@ function bridged(told: readonly NetworkFact[], before: BridgeLeases = {}, reache
     nodeId,
     reached: () => reached,
     settingsOf: (name) => {
-      throw new Refusal('network-config-missing', { name });
+      throw nodeError('network-config-missing', { name });
     },
   });
   const known = knownNetworks(facts.values(), { owner: 'r', nodeId }, { alone: new Map(), hostPorts: new Map() });

@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { baseError, RucheError } from '../../base/index.ts';
 import {
   checkPossible,
   formatAddress,
@@ -15,9 +15,10 @@ import {
   type TaskId,
   type TaskInNetwork,
 } from '../../model/index.ts';
-import { freeAddress, gatewayOf, type Pool } from './device-link.ts';
+import { networkError } from '../errors.ts';
 import { ownTasks } from './build-desired-state.ts';
 import { NO_VXLAN } from './desired-state.ts';
+import { freeAddress, gatewayOf, type Pool } from './device-link.ts';
 import { bare, doOverlap, isIpv4 } from './names.ts';
 import { UPLINK_MTU } from './uplink.ts';
 
@@ -38,7 +39,7 @@ export type BridgeLeases = Readonly<Record<NetworkId, BridgeLease>>;
 
 export interface BridgeSurroundings {
   readonly nodeId: NodeId;
-  /** Of a network that was made with `--config-only`; throws a `Refusal` where there is none. */
+  /** Of a network that was made with `--config-only`; throws a `RucheError` where there is none. */
   readonly settingsOf: (name: string) => NetworkSettings;
   /** What the machine reaches by itself, in CIDR form. */
   readonly reached: () => readonly string[];
@@ -48,7 +49,7 @@ export interface Bridged {
   readonly facts: ReadonlyMap<string, NetworkFact>;
   readonly leases: BridgeLeases;
   /** Why tasks can't be in their bridges. */
-  readonly refusals: ReadonlyMap<TaskId, Refusal>;
+  readonly refusals: ReadonlyMap<TaskId, RucheError>;
 }
 
 interface Bridge {
@@ -67,7 +68,7 @@ export function withBridges(
   surroundings: BridgeSurroundings,
 ): Bridged {
   const leases: Record<NetworkId, BridgeLease> = {};
-  const refusals = new Map<TaskId, Refusal>();
+  const refusals = new Map<TaskId, RucheError>();
   const networks = [...told.values()].filter((fact) => fact.Kind === 'network');
   if (!networks.some((network) => isBridge(network) || hasIpv6Alone(network))) return { facts: told, leases, refusals };
   const own = ownTasks(told, surroundings.nodeId);
@@ -80,7 +81,7 @@ export function withBridges(
   for (const [at, bridge] of bridges.entries()) {
     const { network, tasks } = bridge;
     const lease = kept[at] ?? refusalOr(() => newLease(network, taken, surroundings));
-    if (lease instanceof Refusal) {
+    if (lease instanceof RucheError) {
       for (const { ID } of tasks) refusals.set(ID, lease);
       continue;
     }
@@ -159,7 +160,7 @@ function keptLease(
   return clashOf(lease.pools, others) === undefined ? lease : undefined;
 }
 
-function clashOf(pools: readonly Pool[], ranges: readonly string[]): Refusal | undefined {
+function clashOf(pools: readonly Pool[], ranges: readonly string[]): RucheError | undefined {
   for (const subnet of subnetsOf(pools)) {
     const other = overlapIn(ranges, subnet);
     if (other !== undefined) return unusable(`${subnet} overlaps ${other}, which is in use there`);
@@ -174,7 +175,7 @@ function newLease({ Driver }: NetworkFacts, taken: readonly string[], around: Br
   const { IPAM, Options = {}, EnableIPv6 } = settings;
   const { [MTU_OPTION]: mtu, ...others } = Options;
   const [unknown] = Object.keys(others);
-  if (unknown !== undefined) throw new Refusal('not-built-yet', { what: `the option ${unknown} of bridge networks` });
+  if (unknown !== undefined) throw baseError('not-built-yet', { what: `the option ${unknown} of bridge networks` });
   const { true: four = [], false: six = [] } = Object.groupBy(
     (IPAM?.Config ?? []).filter(({ Subnet }) => Subnet),
     ({ Subnet = '' }) => String(isIpv4(Subnet)),
@@ -208,7 +209,7 @@ function withAddresses(
   lease: BridgeLease,
   wanting: readonly TaskInNetwork[],
   reached: readonly string[],
-  refusals: Map<TaskId, Refusal>,
+  refusals: Map<TaskId, RucheError>,
 ): BridgeLease {
   const tasks: Record<TaskId, readonly string[]> = {};
   const taken = new Set(wanting.flatMap(({ ID }) => lease.tasks[ID] ?? []).map(bare));
@@ -221,7 +222,7 @@ function withAddresses(
   };
   for (const { ID } of wanting) {
     const addresses = lease.tasks[ID] ?? clashOf(lease.pools, reached) ?? refusalOr(next);
-    if (addresses instanceof Refusal) refusals.set(ID, addresses);
+    if (addresses instanceof RucheError) refusals.set(ID, addresses);
     else tasks[ID] = addresses;
   }
   return { ...lease, tasks, last };
@@ -257,15 +258,15 @@ function overlapIn(ranges: readonly string[], subnet: string): string | undefine
   return ranges.find((range) => doOverlap(range, subnet));
 }
 
-function unusable(why: string): Refusal {
-  return new Refusal('network-settings-unusable', { why });
+function unusable(why: string): RucheError {
+  return networkError('network-settings-unusable', { why });
 }
 
-function refusalOr<T>(decide: () => T): T | Refusal {
+function refusalOr<T>(decide: () => T): T | RucheError {
   try {
     return decide();
   } catch (error) {
-    if (error instanceof Refusal) return error;
+    if (error instanceof RucheError) return error;
     throw error;
   }
 }

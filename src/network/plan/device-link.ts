@@ -1,5 +1,6 @@
-import { Refusal } from '../../base/index.ts';
+import { baseError } from '../../base/index.ts';
 import { formatAddress, macOf, type NetworkSettings, parseAddress, parsePrefix, sizeOf } from '../../model/index.ts';
+import { networkError } from '../errors.ts';
 import { type Batch, batch } from './batch.ts';
 import { isIpv4, MACHINE } from './names.ts';
 
@@ -39,11 +40,10 @@ const usualModes: Readonly<Record<string, string>> = { macvlan: 'bridge', ipvlan
 export function deviceOptions(driver: string, { Options = {} }: NetworkSettings): Pick<DeviceLink, 'mode' | 'parent'> {
   const { parent = '', [`${driver}_mode`]: mode = usualModes[driver] ?? '', ...others } = Options;
   const [unknown] = Object.keys(others);
-  if (unknown !== undefined)
-    throw new Refusal('not-built-yet', { what: `the option ${unknown} of ${driver} networks` });
+  if (unknown !== undefined) throw baseError('not-built-yet', { what: `the option ${unknown} of ${driver} networks` });
   for (const word of [parent, mode])
     if (!/^[\w.@-]+$/.test(word))
-      throw new Refusal('network-settings-unusable', { why: 'they name no device of this node: -o parent=eth0' });
+      throw networkError('network-settings-unusable', { why: 'they name no device of this node: -o parent=eth0' });
   return { mode, parent };
 }
 
@@ -53,7 +53,7 @@ export type Pool = NonNullable<NonNullable<NetworkSettings['IPAM']>['Config']>[n
 /** An address of a pool that nobody has, the next one after `last`, with its prefix length. */
 export function freeAddress(pool: Pool, taken: ReadonlySet<string>, last?: string): string {
   const subnet = parsePrefix(pool.Subnet ?? '');
-  if (subnet === undefined) throw new Refusal('network-settings-unusable', { why: 'they have no subnet: --subnet' });
+  if (subnet === undefined) throw networkError('network-settings-unusable', { why: 'they have no subnet: --subnet' });
   const { family, length } = subnet;
   const range = parsePrefix(pool.IPRange ?? '') ?? subnet;
   const size = sizeOf(range);
@@ -66,7 +66,7 @@ export function freeAddress(pool: Pool, taken: ReadonlySet<string>, last?: strin
     const address = formatAddress({ family, value });
     if (!taken.has(address) && !reserved.has(address)) return `${address}/${length}`;
   }
-  throw new Refusal('network-settings-unusable', { why: `all addresses of ${pool.IPRange || pool.Subnet} are taken` });
+  throw networkError('network-settings-unusable', { why: `all addresses of ${pool.IPRange || pool.Subnet} are taken` });
 }
 
 /** As Docker: the first address, unless the user names one. */

@@ -1,10 +1,11 @@
 import { createReadStream } from 'node:fs';
 import { access } from 'node:fs/promises';
 import { connect } from 'node:net';
-import type { BackupPort } from '../../api/index.ts';
-import { type Clock, type Random, Refusal } from '../../base/index.ts';
+import { apiError, type BackupPort } from '../../api/index.ts';
+import type { Clock, Random } from '../../base/index.ts';
 import {
   type BackupFacts,
+  caError,
   issueNodeCertificate,
   issuerOf,
   listed,
@@ -31,11 +32,11 @@ import { lockState } from '../state-lock.ts';
 export function backupPort(swarm: Pick<SwarmNode, 'manager'>, wall: Pick<Clock, 'now'>, random: Random): BackupPort {
   return async (given, signal) => {
     const manager = swarm.manager();
-    if (manager === undefined) throw new Refusal('manager-not-ready');
+    if (manager === undefined) throw apiError('manager-not-ready');
     await manager.readBarrier(signal);
     const cluster = manager.view().cluster();
     const passphrase = given ?? cluster?.Internal.UnlockKey;
-    if (passphrase === undefined || passphrase === '') throw new Refusal('backup-without-key');
+    if (passphrase === undefined || passphrase === '') throw caError('backup-without-key');
     const facts = { clusterId: cluster?.ID ?? '', createdAt: timestamp(wall.now()) };
     return sealBackup(facts, passphrase, manager.state(), random);
   };
@@ -84,7 +85,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<BackupCont
       () => true,
       () => false,
     );
-    if (isThere) throw new Refusal('already-in-swarm');
+    if (isThere) throw apiError('already-in-swarm');
     try {
       await directory.make();
       await writeState(directory, content.store, options);
@@ -102,7 +103,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<BackupCont
 async function writeState(directory: SwarmDirectory, store: Store, options: RestoreOptions): Promise<void> {
   const { place, wall, random } = options;
   const cluster = store.cluster();
-  if (cluster === undefined) throw new Refusal('backup-damaged', { reason: 'it holds no swarm' });
+  if (cluster === undefined) throw caError('backup-damaged', { reason: 'it holds no swarm' });
   const refusal = levelRefusal(cluster.Internal, rucheVersion(options.version));
   if (refusal !== undefined) throw refusal;
   const managerAddress = withPort(place.advertiseHost, place.advertisePort);
@@ -148,7 +149,7 @@ async function writeState(directory: SwarmDirectory, store: Store, options: Rest
 /** They would come to this manager, learn of its epoch and give up their logs: all that was written since the backup would be gone. */
 async function refuseBesideOthers(store: Store, own: NodeId): Promise<void> {
   const living = await livingManagers([...store.list('node')].filter(({ ID }) => ID !== own));
-  if (living.length > 0) throw new Refusal('backup-managers-live', { addresses: living.join(', ') });
+  if (living.length > 0) throw caError('backup-managers-live', { addresses: living.join(', ') });
 }
 
 async function writeLog(directory: SwarmDirectory, store: Store, dataKey: Uint8Array, random: Random): Promise<void> {

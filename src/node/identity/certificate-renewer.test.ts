@@ -1,9 +1,10 @@
 import { expect, test } from 'vitest';
-import { ManualClock, SeededRandom, Unavailable } from '../../base/index.ts';
+import { ManualClock, SeededRandom } from '../../base/index.ts';
 import { certificateFacts, certify, renewalTime } from '../../ca/index.ts';
 import { clusterWithRoot, DAY, member } from '../../ca/testing.ts';
 import { createLog } from '../../daemon/log.ts';
 import type { NodeRole } from '../../model/index.ts';
+import { rpcError } from '../../rpc/index.ts';
 import { Renewer } from './certificate-renewer.ts';
 
 /** A node with a certificate of 90 days, and what becomes of its requests. */
@@ -26,7 +27,7 @@ async function node(role: NodeRole = 'worker', aheadMs = 0) {
   };
   const ask = async (request: string) => {
     state.asked++;
-    if (!state.isReachable) throw new Unavailable('peer-unreachable', { reason: 'cut off' });
+    if (!state.isReachable) throw rpcError('peer-unreachable', { reason: 'cut off' });
     current = { ...current, Internal: { ...current.Internal, Role: state.role } };
     const now = clock.now() + state.signerAheadMs;
     const { certificate, node: listed } = await certify({ cluster, node: current, request, now });

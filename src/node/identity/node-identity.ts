@@ -1,7 +1,8 @@
 import type { Random } from '../../base/index.ts';
-import { assert, Refusal } from '../../base/index.ts';
+import { assert } from '../../base/index.ts';
 import {
   type CertificateFacts,
+  caError,
   certificateFacts,
   KeyKeeper,
   type Lock,
@@ -36,7 +37,7 @@ export class NodeIdentity implements Credentials {
     const keys = await readKeyFile(file, unlockKey);
     if (keys?.identity === undefined) {
       const reason = keys === undefined ? 'it is missing' : 'it has no certificate';
-      throw new Refusal('key-file-unreadable', { file, reason });
+      throw caError('key-file-unreadable', { file, reason });
     }
     const keeper = new KeyKeeper({ keys, random, save: (changed) => writeKeyFile(file, changed) });
     const identity = new NodeIdentity(keeper, keys.identity);

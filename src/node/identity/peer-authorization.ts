@@ -1,7 +1,8 @@
-import { type Clock, type Instant, Refusal, Unavailable } from '../../base/index.ts';
+import type { Clock, Instant } from '../../base/index.ts';
 import { judgeManager, judgePeer, mayBeNews, type Occasion, type Register } from '../../ca/index.ts';
 import { type Cluster, type ClusterId, certificateExpiryMs, type NodeId } from '../../model/index.ts';
-import type { Judge } from '../../rpc/index.ts';
+import { replicationError } from '../../replication/index.ts';
+import { type Judge, rpcError } from '../../rpc/index.ts';
 import type { View } from '../../store/index.ts';
 
 type WallClock = Pick<Clock, 'now'>;
@@ -19,7 +20,7 @@ export function judgeByStore(store: Register, wall: WallClock, occasion: () => O
     const isInTime = shown.validFrom <= now && now <= shown.validUntil;
     if (judged.isAccepted) return isExpiryTolerated || isInTime ? judged.role : 'expired';
     if (judged.why === 'unknown-node' && shown.isSigned) return 'removed';
-    return new Refusal('certificate-refused', { problem: judged.text });
+    return rpcError('certificate-refused', { problem: judged.text });
   };
 }
 
@@ -27,7 +28,7 @@ export function judgeByStore(store: Register, wall: WallClock, occasion: () => O
 export function judgeByRoot(clusterId: ClusterId | undefined, wall: WallClock): Judge {
   return ({ isTrusted, problem, ...facts }) => {
     const judged = judgeManager({ isTrusted, facts, ...(problem !== undefined && { problem }) }, clusterId, wall.now());
-    return judged.isAccepted ? 'manager' : new Refusal('certificate-refused', { problem: judged.text });
+    return judged.isAccepted ? 'manager' : rpcError('certificate-refused', { problem: judged.text });
   };
 }
 
@@ -66,7 +67,7 @@ export function judgeAsNode(
     const occasion = () => ({ isExpiryTolerated, isStoreOld: isOld(cluster, wall.now()) });
     const judged =
       store === undefined || cluster === undefined
-        ? new Unavailable('manager-starting')
+        ? replicationError('manager-starting')
         : judgeByStore(store, wall, occasion)(shown, mustHaveBegun);
     if (isCurrent || judged === 'manager' || byRoot(shown) !== 'manager') return judged;
     const isPromotedAgain = judged === 'worker' && sharesLog?.(shown.nodeId) === true;

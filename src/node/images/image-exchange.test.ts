@@ -1,8 +1,7 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { Unavailable } from '../../base/index.ts';
 import { createLog } from '../../daemon/log.ts';
 import { systemClock } from '../../daemon/system.ts';
-import type { Fetched } from '../../engine/index.ts';
+import { engineError, type Fetched } from '../../engine/index.ts';
 import { SimulatedEngine } from '../../engine/simulated/index.ts';
 import type { Task, TaskTemplate } from '../../model/index.ts';
 import { idOf, tlsCluster } from '../../rpc/testing/tls-cluster.ts';
@@ -73,7 +72,7 @@ test('an image of no task of the worker is refused', async () => {
 });
 
 test('what goes wrong here is told, and not taken for an image that is nowhere', async () => {
-  const outage = new Unavailable('simulated-outage');
+  const outage = engineError('simulated-outage');
   const full = async (archive: AsyncIterable<Uint8Array>) => {
     await Array.fromAsync(archive);
     throw outage;

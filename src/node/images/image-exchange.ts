@@ -1,10 +1,12 @@
-import { messageOf, Refusal, Semaphore, Unavailable } from '../../base/index.ts';
-import { type Fetched, imageIdOf } from '../../engine/index.ts';
+import { messageOf, RucheError, Semaphore } from '../../base/index.ts';
+import { engineError, type Fetched, imageIdOf } from '../../engine/index.ts';
 import type { Manager } from '../../manager/index.ts';
 import type { NodeId } from '../../model/index.ts';
-import { imageArchive, imageById, imageHeld, type Peers, type Stream } from '../../rpc/index.ts';
+import { replicationError } from '../../replication/index.ts';
+import { imageArchive, imageById, imageHeld, type Peers, rpcError, type Stream } from '../../rpc/index.ts';
 import type { View } from '../../store/index.ts';
 import type { Log } from '../context.ts';
+import { nodeError } from '../errors.ts';
 import type { NodeEngine } from '../runtime/node-engine.ts';
 import { type ImageSearch, notBrought } from './image-search.ts';
 
@@ -28,8 +30,8 @@ export function serveImages(
   const sending = new Semaphore(MAX_SENT_AT_ONCE);
   const send = async (stream: Stream<Uint8Array, undefined>, image: string, signal: AbortSignal): Promise<void> => {
     const found = await engine.findImage(image, signal);
-    if (found === undefined) throw new Refusal('image-unknown', { name: image });
-    if (found.repoDigests.length > 0) throw new Refusal('image-from-registry', { image });
+    if (found === undefined) throw engineError('image-unknown', { name: image });
+    if (found.repoDigests.length > 0) throw nodeError('image-from-registry', { image });
     await sending.run(async () => {
       for await (const piece of archives.saveImage(image, signal)) await stream.send(piece);
     }, signal);
@@ -37,9 +39,9 @@ export function serveImages(
   };
   peers.accept(imageArchive, async (stream, { image }, { from: { caller, nodeId } }) => {
     const own = manager();
-    if (own === undefined) throw new Unavailable('manager-starting');
+    if (own === undefined) throw replicationError('manager-starting');
     if (caller !== 'manager' && (nodeId === undefined || !(await isNeeded(own, nodeId, image))))
-      throw new Refusal('image-not-assigned', { image });
+      throw nodeError('image-not-assigned', { image });
     const signal = whileOpen(stream);
     const id = imageIdOf(image);
     if (id !== undefined && (await engine.findImage(id, signal)) === undefined) {
@@ -56,7 +58,7 @@ export function serveImages(
 
 function whileOpen(stream: Stream<Uint8Array, undefined>): AbortSignal {
   const reading = new AbortController();
-  stream.closed.then((why) => reading.abort(why ?? new Unavailable('stream-ended', { name: imageArchive.name })));
+  stream.closed.then((why) => reading.abort(why ?? rpcError('stream-ended', { name: imageArchive.name })));
   return reading.signal;
 }
 
@@ -106,7 +108,7 @@ async function fetchFrom(
   signal: AbortSignal,
 ): Promise<Fetched> {
   let stream: Stream<undefined, Uint8Array> | undefined;
-  const giveUp = (): void => stream?.reset(new Unavailable('stream-ended', { name: imageArchive.name }));
+  const giveUp = (): void => stream?.reset(rpcError('stream-ended', { name: imageArchive.name }));
   try {
     stream = await peers.open(manager, imageArchive, { image }, { signal });
     signal.addEventListener('abort', giveUp, { once: true });
@@ -116,9 +118,9 @@ async function fetchFrom(
     return { isHere: true };
   } catch (error) {
     signal.throwIfAborted();
-    const isAbsent = error instanceof Refusal && error.kind === 'notFound';
+    const isAbsent = error instanceof RucheError && error.kind === 'notFound';
     log[isAbsent ? 'debug' : 'warn']({ image, manager, reason: messageOf(error) }, 'image not brought from a manager');
-    if (error instanceof Refusal && error.code === 'image-not-brought') return { isHere: false, failure: error };
+    if (error instanceof RucheError && error.code === 'image-not-brought') return { isHere: false, failure: error };
     // Of a manager that sent nothing it is not known that it has the image.
     return (stream?.arrivedBytes ?? 0) > 0 ? notBrought({ from: manager, to: nodeId }, error) : { isHere: false };
   } finally {

@@ -1,8 +1,8 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { ManualClock, Refusal } from '../../base/index.ts';
+import { ManualClock } from '../../base/index.ts';
 import { archiveOf, member, membersOf, savedByDocker } from '../../engine/embedded/images/testing/archive.ts';
 import type { EngineImage } from '../../engine/index.ts';
-import { imageById, imageHeld, nodeRole } from '../../rpc/index.ts';
+import { imageById, imageHeld, nodeRole, rpcError } from '../../rpc/index.ts';
 import { idOf, tlsCluster } from '../../rpc/testing/tls-cluster.ts';
 import { ImageSearch, MISS_MEMORY_MS, SHUN_FACTOR, SILENCE_MS } from './image-search.ts';
 
@@ -129,7 +129,7 @@ test('who asks is told what went wrong, also while the worker is passed over; of
   await worker('a', archive);
   onLoad = () => {
     clock.advance(60_000);
-    throw new Refusal('call-refused', { text: 'no space\n\u001bleft' });
+    throw rpcError('call-refused', { text: 'no space\n\u001bleft' });
   };
   const told: unknown[] = [];
   for (const waitMs of [0, MISS_MEMORY_MS, MISS_MEMORY_MS, 0]) {
@@ -137,7 +137,7 @@ test('who asks is told what went wrong, also while the worker is passed over; of
     clock.advance(waitMs);
   }
   const from = `from node ${idOf('a')} to ${idOf('m')}:`;
-  const why = new Refusal('call-refused', { text: 'no space  left' }).message;
+  const why = rpcError('call-refused', { text: 'no space  left' }).message;
   const full = `${from} ${why}`;
   expect(told).toEqual([full, full, full, `${from} not tried for now, after: ${why}`]);
 });

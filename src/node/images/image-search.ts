@@ -1,9 +1,10 @@
-import { type Clock, type Instant, messageOf, Refusal, Unavailable } from '../../base/index.ts';
+import { baseError, type Clock, type Instant, messageOf, RucheError } from '../../base/index.ts';
 import { onlyImage } from '../../engine/embedded/images/index.ts';
-import type { Engine, Fetched, ImageArchives } from '../../engine/index.ts';
+import { type Engine, engineError, type Fetched, type ImageArchives } from '../../engine/index.ts';
 import type { NodeId } from '../../model/index.ts';
-import { imageById, imageHeld, type Peers } from '../../rpc/index.ts';
+import { imageById, imageHeld, type Peers, rpcError } from '../../rpc/index.ts';
 import type { Log } from '../context.ts';
+import { nodeError } from '../errors.ts';
 
 /** Workers that are asked at the same time. */
 const ASKED_AT_ONCE = 64;
@@ -101,7 +102,7 @@ export class ImageSearch {
     try {
       await archives.loadImages(await onlyImage(image, () => this.#archive(worker, image, signal)), signal);
       // An engine may have ids of another kind.
-      if ((await engine.findImage(image, signal)) === undefined) throw new Refusal('image-unknown', { name: image });
+      if ((await engine.findImage(image, signal)) === undefined) throw engineError('image-unknown', { name: image });
       this.#failures.delete(worker);
       log.info({ image, worker }, 'image brought from a worker');
       return { isHere: true };
@@ -120,7 +121,7 @@ export class ImageSearch {
   #shun(worker: NodeId, error: unknown, tookMs: number): number {
     const before = this.#failures.get(worker) ?? 0;
     this.#failures.set(worker, before + 1);
-    const isItsFault = error instanceof Refusal && WORKERS_FAULTS.includes(error.code);
+    const isItsFault = error instanceof RucheError && WORKERS_FAULTS.includes(error.code);
     const forMs = tookMs * (isItsFault ? SHUN_FACTOR : Math.min(SHUN_FACTOR, 2 ** before - 1));
     const until = Math.max(this.#options.clock.now() + forMs, this.#shunned.get(worker)?.until ?? 0);
     if (forMs > 0) this.#shunned.set(worker, { until, error });
@@ -151,15 +152,15 @@ const SHOWN_LENGTH = 300;
 
 /** A node has the image, and it did not come from there. Other nodes hear of it: what is no refusal stays in the log. */
 export function notBrought(ends: { readonly from: NodeId; readonly to: NodeId }, error: unknown, lead = ''): Fetched {
-  const told = error instanceof Refusal ? error.message : 'the log of the latter says why';
+  const told = error instanceof RucheError ? error.message : 'the log of the latter says why';
   const reason = `${lead}${told.slice(0, SHOWN_LENGTH).replaceAll(/\p{Cc}/gu, ' ')}`;
-  return { isHere: false, failure: new Unavailable('image-not-brought', { ...ends, reason }) };
+  return { isHere: false, failure: nodeError('image-not-brought', { ...ends, reason }) };
 }
 
-function tooLong(timeoutMs: number): Unavailable {
-  return new Unavailable('deadline-passed', { what: 'waiting for the image', timeoutMs });
+function tooLong(timeoutMs: number): RucheError {
+  return baseError('deadline-passed', { what: 'waiting for the image', timeoutMs });
 }
 
-function ended(): Unavailable {
-  return new Unavailable('stream-ended', { name: imageById.name });
+function ended(): RucheError {
+  return rpcError('stream-ended', { name: imageById.name });
 }

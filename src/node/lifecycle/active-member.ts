@@ -1,12 +1,13 @@
-import { type Agent, createAgent, type ToldOfCluster } from '../../agent/index.ts';
-import { type Instant, messageOf, Refusal, Unavailable } from '../../base/index.ts';
+import { type Agent, agentError, createAgent, type ToldOfCluster } from '../../agent/index.ts';
+import { type Instant, messageOf } from '../../base/index.ts';
 import type { ContainerLogOptions, ContainerLogRecord } from '../../engine/index.ts';
 import type { Manager, NewCertificate } from '../../manager/index.ts';
 import type { ClusterId, NodeId, NodeRole, Task } from '../../model/index.ts';
-import { agentTransport, certificateRenew, type Peers, type RemoteManager } from '../../rpc/index.ts';
+import { agentTransport, certificateRenew, type Peers, type RemoteManager, rpcError } from '../../rpc/index.ts';
 import type { Commit, Transaction } from '../../store/index.ts';
 import { withPort } from '../address.ts';
 import type { MemberContext } from '../context.ts';
+import { nodeError } from '../errors.ts';
 import { Renewer } from '../identity/certificate-renewer.ts';
 import { NodeIdentity } from '../identity/node-identity.ts';
 import { judgeAsNode } from '../identity/peer-authorization.ts';
@@ -237,7 +238,7 @@ export class LiveMember {
   async *taskLogs(task: Task, options: ContainerLogOptions, signal: AbortSignal): AsyncGenerator<ContainerLogRecord> {
     const { ID: taskId, NodeID: nodeId } = task;
     const { manager } = this;
-    if (this.#agent === undefined) throw new Unavailable('agent-stopped');
+    if (this.#agent === undefined) throw agentError('agent-stopped');
     const holder = nodeId && manager?.holderOf(nodeId);
     if (manager === undefined || nodeId === undefined || nodeId === this.#member.nodeId)
       yield* this.#agent.logs(taskId, options, signal);
@@ -278,8 +279,8 @@ export class LiveMember {
       },
     });
     signal.throwIfAborted();
-    if (this.#isRemoved) throw new Refusal('node-removed');
-    if (end === 'late') throw new Unavailable('join-timeout');
+    if (this.#isRemoved) throw nodeError('node-removed');
+    if (end === 'late') throw nodeError('join-timeout');
   }
 
   /** Ends this process's part; tasks run on. */
@@ -348,7 +349,7 @@ export class LiveMember {
     const own = this.#deciding;
     if (own !== undefined) return own.certificates.renew(this.#member.nodeId, request, this.#identity.facts);
     const target = this.#known.next();
-    if (target === undefined) throw new Unavailable('peer-unreachable', { reason: 'this node knows of no manager' });
+    if (target === undefined) throw rpcError('peer-unreachable', { reason: 'this node knows of no manager' });
     return this.#peers.call(target, certificateRenew, { request });
   }
 

@@ -1,7 +1,7 @@
-import { type Clock, type Random, Unavailable } from '../../base/index.ts';
+import { type Clock, isRetryable, type Random } from '../../base/index.ts';
 import { Attachments, type Manager } from '../../manager/index.ts';
 import type { NodeId } from '../../model/index.ts';
-import { networkAttach, networkDescribe, networkDetach, networkFind, type Peers } from '../../rpc/index.ts';
+import { networkAttach, networkDescribe, networkDetach, networkFind, type Peers, rpcError } from '../../rpc/index.ts';
 import type { AttachmentPort } from '../runtime/node-engine.ts';
 
 export interface AttachmentsOfNode {
@@ -23,12 +23,12 @@ export function attachmentsOf({ nodeId, peers, clock, random, manager, others }:
   };
   /** The next one is asked where one is not reached, or has no leader: what is asked may be asked twice. */
   const inTurn = async <T>(ask: (target: NodeId) => Promise<T>): Promise<T> => {
-    let why: unknown = new Unavailable('peer-unreachable', { reason: 'this node knows of no manager' });
+    let why: unknown = rpcError('peer-unreachable', { reason: 'this node knows of no manager' });
     for (const target of others())
       try {
         return await ask(target);
       } catch (error) {
-        if (!(error instanceof Unavailable)) throw error;
+        if (!isRetryable(error)) throw error;
         why = error;
       }
     throw why;

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { ManualClock, SeededRandom, Unavailable } from '../../base/index.ts';
+import { ManualClock, SeededRandom } from '../../base/index.ts';
 import { createJoinToken } from '../../ca/index.ts';
 import type { NodeId } from '../../model/index.ts';
-import { type AgentMessage, type ManagerMessage, memoryTransport } from '../../rpc/index.ts';
+import { type AgentMessage, type ManagerMessage, memoryTransport, rpcError } from '../../rpc/index.ts';
 import { joinCluster } from './join.ts';
 
 const rootCertificate = '-----BEGIN CERTIFICATE-----\nroot\n-----END CERTIFICATE-----\n';
@@ -52,7 +52,7 @@ test('another cluster never sees the token', async () => {
 
 test.each([
   [
-    new Unavailable('connection-refused', { address: '192.0.2.9:2377 (no route)' }),
+    rpcError('connection-refused', { address: '192.0.2.9:2377 (no route)' }),
     'no manager answers at 192.0.2.9:2377 (no route)',
   ],
   [new Error('its certificate ended'), 'no manager of a swarm can be joined at 192.0.2.9:2377: its certificate ended'],

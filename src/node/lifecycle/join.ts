@@ -1,15 +1,18 @@
-import { type Clock, messageOf, Refusal, Unavailable } from '../../base/index.ts';
+import { baseError, type Clock, messageOf, RucheError } from '../../base/index.ts';
 import { isRootOfToken, parseJoinToken } from '../../ca/index.ts';
+import { managerError } from '../../manager/index.ts';
 import {
   type AgentConnection,
   type AgentMessage,
   type ManagerMessage,
   type RemoteManager,
+  rpcError,
   type Transport,
   tlsNetwork,
 } from '../../rpc/index.ts';
 import { remoteAddress } from '../address.ts';
 import type { MemberContext } from '../context.ts';
+import { nodeError } from '../errors.ts';
 import type { NodeIdentity } from '../identity/node-identity.ts';
 import { judgeByRoot } from '../identity/peer-authorization.ts';
 import { meansOf } from '../identity/peers.ts';
@@ -42,7 +45,7 @@ export async function joinCluster(options: JoinOptions, signal: AbortSignal): Pr
     const trust = await talk.ask({ kind: 'askTrust', version: 1 });
     if (trust.kind !== 'trust') throw unexpected(trust);
     if (!isRootOfToken(message.token, trust.rootCertificate))
-      throw new Refusal('join-other-cluster', { digest: Buffer.from(digest).toString('hex') });
+      throw nodeError('join-other-cluster', { digest: Buffer.from(digest).toString('hex') });
     const answer = await talk.ask(message);
     if (answer.kind === 'joined') return answer;
     throw answer.kind === 'joinRefused' ? refusalOf(answer) : unexpected(answer);
@@ -56,20 +59,20 @@ async function connect({ transport, address }: JoinOptions, signal: AbortSignal)
     return await transport.connect(signal);
   } catch (cause) {
     // This one names the address.
-    if (cause instanceof Refusal && cause.code === 'connection-refused') throw cause;
-    throw new Unavailable('join-unreachable', { address, reason: messageOf(cause), cause });
+    if (cause instanceof RucheError && cause.code === 'connection-refused') throw cause;
+    throw nodeError('join-unreachable', { address, reason: messageOf(cause), cause });
   }
 }
 
-function refusalOf({ why, text }: Extract<ManagerMessage, { kind: 'joinRefused' }>): Refusal {
-  if (why === 'token') return new Refusal('join-token-wrong');
-  return new Unavailable('join-refused', { reason: text });
+function refusalOf({ why, text }: Extract<ManagerMessage, { kind: 'joinRefused' }>): RucheError {
+  if (why === 'token') return managerError('join-token-wrong');
+  return rpcError('join-refused', { reason: text });
 }
 
 /** Such as the word of a manager that does not lead, or has too many agents. */
-function unexpected(answer: ManagerMessage): Refusal {
+function unexpected(answer: ManagerMessage): RucheError {
   const reason = answer.kind === 'sessionEnded' ? answer.reason : `it answered with ${answer.kind}`;
-  return new Unavailable('join-refused', { reason });
+  return rpcError('join-refused', { reason });
 }
 
 /** Questions and answers, one after the other, on a connection. */
@@ -87,18 +90,18 @@ class Talk {
     connection.onMessage((message) => this.#answered?.resolve(message));
     connection.onClose((reason) => {
       this.#closed = reason;
-      this.#answered?.reject(new Unavailable('join-refused', { reason }));
+      this.#answered?.reject(rpcError('join-refused', { reason }));
     });
   }
 
   async ask(question: AgentMessage): Promise<ManagerMessage> {
     this.#signal.throwIfAborted();
-    if (this.#closed !== undefined) throw new Unavailable('join-refused', { reason: this.#closed });
+    if (this.#closed !== undefined) throw rpcError('join-refused', { reason: this.#closed });
     const answered = Promise.withResolvers<ManagerMessage>();
     this.#answered = answered;
     const fail = (): void => answered.reject(this.#signal.reason);
     const cancel = this.#clock.after(ANSWER_TIMEOUT_MS, () =>
-      answered.reject(new Unavailable('deadline-passed', { what: 'joining the swarm', timeoutMs: ANSWER_TIMEOUT_MS })),
+      answered.reject(baseError('deadline-passed', { what: 'joining the swarm', timeoutMs: ANSWER_TIMEOUT_MS })),
     );
     this.#signal.addEventListener('abort', fail, { once: true });
     try {
@@ -116,7 +119,7 @@ export function isTokenOf(token: string, roots: readonly string[]): boolean {
   try {
     return roots.some((root) => isRootOfToken(token, root));
   } catch (error) {
-    if (error instanceof Refusal) return false;
+    if (error instanceof RucheError) return false;
     throw error;
   }
 }
@@ -135,11 +138,11 @@ export async function managerAt(
     link.listen({ data: () => undefined, closed: () => undefined });
     link.destroy();
     const { certificate } = remote;
-    if (certificate === undefined) throw new Refusal('certificate-refused', { problem: 'it is that of no node' });
+    if (certificate === undefined) throw rpcError('certificate-refused', { problem: 'it is that of no node' });
     const judged = judgeByRoot(identity.facts.clusterId, wall)(certificate);
-    if (judged instanceof Refusal) throw judged;
+    if (judged instanceof RucheError) throw judged;
     return { nodeId: certificate.nodeId, address };
   } catch (cause) {
-    throw new Unavailable('join-unreachable', { address, reason: messageOf(cause), cause });
+    throw nodeError('join-unreachable', { address, reason: messageOf(cause), cause });
   }
 }

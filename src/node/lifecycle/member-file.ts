@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
-import { messageOf, Refusal } from '../../base/index.ts';
+import { messageOf } from '../../base/index.ts';
 import type { NodeId, NodeRole } from '../../model/index.ts';
-import { replaceFile } from '../../os/index.ts';
+import { osError, replaceFile } from '../../os/index.ts';
 import type { RemoteManager } from '../../rpc/index.ts';
 import type { NodeConfig } from '../context.ts';
 
@@ -48,17 +48,17 @@ export async function readMember(path: string): Promise<Member | undefined> {
     text = await readFile(path, 'utf8');
   } catch (error) {
     if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return undefined;
-    throw new Refusal('state-unreadable', { file: path, reason: messageOf(error), cause: error });
+    throw osError('state-unreadable', { file: path, reason: messageOf(error), cause: error });
   }
   let raw: unknown;
   try {
     raw = JSON.parse(text);
   } catch (error) {
-    throw new Refusal('state-unreadable', { file: path, reason: messageOf(error), cause: error });
+    throw osError('state-unreadable', { file: path, reason: messageOf(error), cause: error });
   }
   const fields = (typeof raw === 'object' && raw !== null ? raw : {}) as Fields; // each is looked at below
   const problem = problemOf(fields);
-  if (problem !== undefined) throw new Refusal('state-unreadable', { file: path, reason: problem });
+  if (problem !== undefined) throw osError('state-unreadable', { file: path, reason: problem });
   const { version: _version, worker, ...member } = fields;
   // Earlier versions had one manager, and marked workers so.
   const role = worker === undefined ? 'manager' : 'worker';

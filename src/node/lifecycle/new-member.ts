@@ -1,5 +1,5 @@
 import type { Place, ResolvedInit, ResolvedJoin } from '../../api/index.ts';
-import { Refusal } from '../../base/index.ts';
+import { RucheError } from '../../base/index.ts';
 import {
   certificateFacts,
   createJoinToken,
@@ -139,7 +139,7 @@ export async function joinedMember(
   } as const;
   const joined = await joinCluster({ clock, transport, address: remote, message }, signal).catch((error: unknown) => {
     // Of a token of another swarm, or somebody in between, no manager hears.
-    if (error instanceof Refusal)
+    if (error instanceof RucheError)
       context.log.warn({ address: remote, code: error.code, reason: error.message }, 'swarm not joined');
     throw error;
   });

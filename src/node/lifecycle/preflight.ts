@@ -1,6 +1,7 @@
-import { Refusal } from '../../base/index.ts';
+import { RucheError } from '../../base/index.ts';
 import { levelRefusal } from '../../model/index.ts';
 import type { NodeConfig } from '../context.ts';
+import { nodeError } from '../errors.ts';
 import { type Member, readMember } from './member-file.ts';
 import { rucheVersion } from './node-description.ts';
 import { SwarmDirectory } from './swarm-directory.ts';
@@ -15,7 +16,7 @@ export async function requireSameEngine(configuration: Pick<NodeConfig, 'stateDi
   for (const file of [memberFile, leavingFile]) {
     const before = (await readIfValid(file))?.engine;
     if (before === undefined || before === configuration.engine) continue;
-    throw new Refusal('engine-changed', { before, engine: configuration.engine });
+    throw nodeError('engine-changed', { before, engine: configuration.engine });
   }
 }
 
@@ -38,7 +39,7 @@ async function readIfValid(file: string): Promise<Member | undefined> {
   try {
     return await readMember(file);
   } catch (error) {
-    if (error instanceof Refusal && error.code === 'state-unreadable') return undefined;
+    if (error instanceof RucheError && error.code === 'state-unreadable') return undefined;
     throw error;
   }
 }

@@ -1,5 +1,6 @@
-import { type Cancel, type Instant, messageOf, Refusal } from '../../base/index.ts';
+import { type Cancel, type Instant, messageOf } from '../../base/index.ts';
 import type { NodeRole } from '../../model/index.ts';
+import { osError } from '../../os/index.ts';
 import type { Transaction } from '../../store/index.ts';
 import type { MemberContext } from '../context.ts';
 import type { KnownManagers } from './known-managers.ts';
@@ -70,7 +71,7 @@ export class RoleFollower {
     if (member().role === 'worker') return await this.#forgetLog();
     this.#isLogLost = member().hasLog === true && !(await directory.hasLog());
     if (this.#isLogLost && !known.hasOthers)
-      throw new Refusal('state-unreadable', {
+      throw osError('state-unreadable', {
         file: directory.logDirectory,
         reason: 'the log is gone, and there is no other manager',
       });

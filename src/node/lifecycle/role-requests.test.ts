@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
-import { Unavailable } from '../../base/index.ts';
+import { isRetryable } from '../../base/index.ts';
 import type { NodeId, NodeRole } from '../../model/index.ts';
+import { replicationError } from '../../replication/index.ts';
 import type { Peers } from '../../rpc/index.ts';
 import { cluster, nodeObject, put, write } from '../../store/testing.ts';
 import { confirmedRole, isManagerNow } from './role-requests.ts';
@@ -12,7 +13,7 @@ function manager(before: NodeRole, after?: NodeRole) {
   const become = (Role: NodeRole) => write(store, [put('node', { ...node, Internal: { ...node.Internal, Role } })]);
   become(before);
   const readBarrier = async () => {
-    if (after === undefined) throw new Unavailable('manager-starting');
+    if (after === undefined) throw replicationError('manager-starting');
     become(after);
   };
   return { readBarrier, view: () => store };
@@ -40,7 +41,7 @@ test('a manager that is behind and cut off is passed over', async () => {
 });
 
 test('where no manager can tell, the node is not taken for a worker', async () => {
-  await expect(ask(manager('worker'), manager('worker'))).rejects.toBeInstanceOf(Unavailable);
+  await expect(ask(manager('worker'), manager('worker'))).rejects.toSatisfy(isRetryable);
   await expect(ask()).rejects.toThrow('knows of no other manager');
 });
 
@@ -50,7 +51,7 @@ test('a node that stops asks nobody else', async () => {
   const call = async () => {
     asked++;
     stopping.abort();
-    throw new Unavailable('manager-starting');
+    throw replicationError('manager-starting');
   };
   await expect(confirmedRole({ call }, ['a', 'b'] as NodeId[], stopping.signal)).rejects.toThrow('aborted');
   expect(asked).toBe(1);

@@ -1,7 +1,7 @@
-import { type Clock, messageOf, Unavailable } from '../../base/index.ts';
+import { baseError, type Clock, messageOf, type RucheError } from '../../base/index.ts';
 import type { Manager } from '../../manager/index.ts';
 import type { NodeId, NodeRole } from '../../model/index.ts';
-import { managerResign, nodeRole, type Peers } from '../../rpc/index.ts';
+import { managerResign, nodeRole, type Peers, rpcError } from '../../rpc/index.ts';
 import type { MemberContext } from '../context.ts';
 import { waitUntil } from './wait.ts';
 
@@ -25,7 +25,7 @@ export function resignElsewhere(
   context: Context,
 ): Promise<void> {
   return inTime(async (signal) => {
-    let last: unknown = new Unavailable('peer-unreachable', { reason: 'this node knows of no other manager' });
+    let last: unknown = rpcError('peer-unreachable', { reason: 'this node knows of no other manager' });
     for (const manager of managers) {
       signal.throwIfAborted();
       try {
@@ -68,8 +68,8 @@ async function inTime(work: (signal: AbortSignal) => Promise<void>, { clock, log
   }
 }
 
-function tooLate(): Unavailable {
-  return new Unavailable('deadline-passed', { what: 'leaving the managers', timeoutMs: RESIGN_TIMEOUT_MS });
+function tooLate(): RucheError {
+  return baseError('deadline-passed', { what: 'leaving the managers', timeoutMs: RESIGN_TIMEOUT_MS });
 }
 
 /**
@@ -81,7 +81,7 @@ export async function confirmedRole(
   managers: readonly NodeId[],
   signal: AbortSignal,
 ): Promise<NodeRole> {
-  let last: unknown = new Unavailable('peer-unreachable', { reason: 'this node knows of no other manager' });
+  let last: unknown = rpcError('peer-unreachable', { reason: 'this node knows of no other manager' });
   for (const manager of managers) {
     signal.throwIfAborted();
     try {

@@ -1,6 +1,7 @@
-import { type Clock, type Random, Unavailable } from '../../base/index.ts';
+import type { Clock, Random } from '../../base/index.ts';
 import { Attachments, type Manager } from '../../manager/index.ts';
 import type { NodeId } from '../../model/index.ts';
+import { replicationError } from '../../replication/index.ts';
 import {
   certificateRenew,
   managerResign,
@@ -36,17 +37,17 @@ export function serveNodes(
   peers.answer(certificateRenew, ({ request }, { from: { nodeId, certificate } }) => {
     const own = manager();
     if (own === undefined || nodeId === undefined || certificate === undefined)
-      throw new Unavailable('manager-starting');
+      throw replicationError('manager-starting');
     return own.certificates.renew(nodeId, request, certificate);
   });
   peers.answer(networksKnown, async (change) => {
     const own = manager();
-    if (own === undefined) throw new Unavailable('manager-starting');
+    if (own === undefined) throw replicationError('manager-starting');
     return { index: await own.dispatcher.withdrawals.known(change) };
   });
   const attachments = (nodeId: NodeId | undefined) => {
     const own = manager();
-    if (own === undefined || nodeId === undefined) throw new Unavailable('manager-starting');
+    if (own === undefined || nodeId === undefined) throw replicationError('manager-starting');
     return { nodeId, own: new Attachments({ manager: own, clock, random }) };
   };
   peers.answer(networkFind, async ({ name }, { from }) => ({ found: await attachments(from.nodeId).own.find(name) }));
@@ -67,12 +68,12 @@ export function serveNodes(
   });
   peers.answer(nodeRole, async (_request, { from: { nodeId }, signal }) => {
     const own = manager();
-    if (own === undefined || nodeId === undefined) throw new Unavailable('manager-starting');
+    if (own === undefined || nodeId === undefined) throw replicationError('manager-starting');
     return { isManager: await isManagerNow(own, nodeId, signal) };
   });
   peers.answer(managerResign, async (_request, { from: { nodeId }, signal }) => {
     const own = manager();
-    if (own === undefined || nodeId === undefined) throw new Unavailable('manager-starting');
+    if (own === undefined || nodeId === undefined) throw replicationError('manager-starting');
     await release(own, nodeId, clock, signal);
   });
 }

@@ -1,14 +1,17 @@
 import { expect, test } from 'vitest';
-import { ManualClock, Refusal, Unavailable } from '../../base/index.ts';
+import { ManualClock } from '../../base/index.ts';
+import { networkError } from '../../network/index.ts';
+import { rpcError } from '../../rpc/index.ts';
+import { walError } from '../../wal/index.ts';
 import { awaited, isDiskFull, StartRetry } from './start-retry.ts';
 
 const noRoom = Object.assign(new Error('no space left on device'), { code: 'ENOSPC' });
 
 test.each([
   [noRoom, true],
-  [new Unavailable('log-disk-full'), true],
-  [new Unavailable('agent-state-unwritten', { reason: 'x', cause: noRoom }), true],
-  [new Refusal('log-damaged', { file: 'f', offset: 0, reason: 'x' }), false],
+  [walError('log-disk-full'), true],
+  [networkError('agent-state-unwritten', { reason: 'x', cause: noRoom }), true],
+  [walError('log-damaged', { file: 'f', offset: 0, reason: 'x' }), false],
   [Object.assign(new Error('denied'), { code: 'EACCES' }), false],
   ['full', false],
 ])('%s is want of room: %s', (error, expected) => {
@@ -16,8 +19,8 @@ test.each([
 });
 
 test('a start waits for room, and for its address, and for nothing else', () => {
-  const noPlace = new Refusal('rpc-listen-failed', { address: '192.0.2.1:2377', reason: 'listen EADDRNOTAVAIL' });
-  const damaged = new Refusal('log-damaged', { file: 'f', offset: 0, reason: 'x' });
+  const noPlace = rpcError('rpc-listen-failed', { address: '192.0.2.1:2377', reason: 'listen EADDRNOTAVAIL' });
+  const damaged = walError('log-damaged', { file: 'f', offset: 0, reason: 'x' });
   expect([noRoom, noPlace, damaged].map(awaited)).toEqual(['there is room', 'it can listen there', undefined]);
 });
 

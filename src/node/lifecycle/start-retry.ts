@@ -1,4 +1,4 @@
-import { type Cancel, type Clock, Refusal } from '../../base/index.ts';
+import { type Cancel, type Clock, RucheError } from '../../base/index.ts';
 
 /** Between two tries to start, ms: doubled from the first to the second. */
 const FIRST_RETRY_MS = 1_000;
@@ -7,7 +7,7 @@ const LONGEST_RETRY_MS = 30_000;
 /** Whether a start failed for want of room, wherever in it: all else does not mend itself. */
 export function isDiskFull(error: unknown): boolean {
   if (!(error instanceof Error)) return false;
-  if (error instanceof Refusal && error.code === 'log-disk-full') return true;
+  if (error instanceof RucheError && error.code === 'log-disk-full') return true;
   if ('code' in error && (error.code === 'ENOSPC' || error.code === 'EDQUOT')) return true;
   return isDiskFull(error.cause);
 }
@@ -16,7 +16,7 @@ export function isDiskFull(error: unknown): boolean {
 export function awaited(error: unknown): string | undefined {
   if (isDiskFull(error)) return 'there is room';
   // Another program has the port, or the interface is not up yet.
-  const isPlaceMissing = error instanceof Refusal && error.code === 'rpc-listen-failed';
+  const isPlaceMissing = error instanceof RucheError && error.code === 'rpc-listen-failed';
   return isPlaceMissing ? 'it can listen there' : undefined;
 }
 

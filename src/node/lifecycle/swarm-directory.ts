@@ -1,9 +1,10 @@
 import { access, mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { messageOf, Refusal, Unavailable } from '../../base/index.ts';
+import { messageOf, RucheError } from '../../base/index.ts';
 import { replaceFile, syncDirectory } from '../../os/index.ts';
 import { holdsEntries } from '../../wal/index.ts';
 import type { Log } from '../context.ts';
+import { nodeError } from '../errors.ts';
 import { isDiskFull } from './start-retry.ts';
 
 const NAME = 'swarm';
@@ -80,8 +81,8 @@ export class SwarmDirectory {
 
   /** The error; of a full disk one that says what to do. */
   explained(cause: unknown): unknown {
-    if (cause instanceof Refusal || !isDiskFull(cause)) return cause;
-    return new Unavailable('swarm-disk-full', { directory: this.path, cause });
+    if (cause instanceof RucheError || !isDiskFull(cause)) return cause;
+    return nodeError('swarm-disk-full', { directory: this.path, cause });
   }
 
   /** From here on the node leaves, whatever happens: the next start goes on with it. */

@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { noNetwork, type TaskNetwork } from '../../agent/index.ts';
-import type { ResolvedInit } from '../../api/index.ts';
-import { type Clock, Refusal } from '../../base/index.ts';
+import { apiError, type ResolvedInit } from '../../api/index.ts';
+import type { Clock } from '../../base/index.ts';
 import { parseConfiguration } from '../../daemon/configuration.ts';
 import { createLog } from '../../daemon/log.ts';
 import { Measures } from '../../daemon/metrics/measures.ts';
@@ -53,10 +53,10 @@ function open(clock: Clock = systemClock()): Promise<SwarmNode> {
     passage: {
       takes: () => false,
       upgrades: () => false,
-      serve: () => Promise.reject(new Refusal('page-not-found')),
-      serveUpgrade: () => Promise.reject(new Refusal('page-not-found')),
+      serve: () => Promise.reject(apiError('page-not-found')),
+      serveUpgrade: () => Promise.reject(apiError('page-not-found')),
     },
-    info: { info: () => Promise.reject(new Refusal('page-not-found')) },
+    info: { info: () => Promise.reject(apiError('page-not-found')) },
     components: [],
     close: () => Promise.resolve(),
   };

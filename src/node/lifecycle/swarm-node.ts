@@ -1,5 +1,13 @@
-import type { LogsPort, ResolvedInit, ResolvedJoin, SwarmControl, SwarmMembership } from '../../api/index.ts';
-import { type Cancel, messageOf, Refusal, Unavailable } from '../../base/index.ts';
+import { agentError } from '../../agent/index.ts';
+import {
+  apiError,
+  type LogsPort,
+  type ResolvedInit,
+  type ResolvedJoin,
+  type SwarmControl,
+  type SwarmMembership,
+} from '../../api/index.ts';
+import { type Cancel, messageOf, RucheError } from '../../base/index.ts';
 import { changeRoot, changeUnlockKey, createJoinToken, parseJoinToken, writeKeyFile } from '../../ca/index.ts';
 import type { ContainerLogOptions, ContainerLogRecord } from '../../engine/index.ts';
 import { epochAfter, type Manager } from '../../manager/index.ts';
@@ -7,6 +15,7 @@ import type { Cluster, NodeId, SwarmSpec, Task } from '../../model/index.ts';
 import type { Commit } from '../../store/index.ts';
 import { machineInterfaces, withPort } from '../address.ts';
 import type { MemberContext } from '../context.ts';
+import { nodeError } from '../errors.ts';
 import { LiveMember, type LiveMemberOptions, type MemberReport } from './active-member.ts';
 import { asOfNow } from './address-change.ts';
 import { type Member, readMember, writeMember } from './member-file.ts';
@@ -109,7 +118,7 @@ export class SwarmNode implements SwarmControl, LogsPort {
     return this.#exclusively('force-new-cluster', async () => {
       const running = this.#running;
       const cluster = this.manager()?.view().cluster();
-      if (running === undefined || cluster === undefined) throw new Refusal('manager-not-ready');
+      if (running === undefined || cluster === undefined) throw apiError('manager-not-ready');
       const epoch = epochAfter(Math.max(cluster.Internal.Epoch, running.member.epoch ?? 0), this.#options.wall.now());
       const { unlockKey } = running;
       await this.#directory.checkRoom();
@@ -123,7 +132,7 @@ export class SwarmNode implements SwarmControl, LogsPort {
         this.#running = undefined;
         await this.#takeUp(unlockKey);
       }
-      if (this.#failure !== undefined) throw new Refusal('swarm-state-unusable', { reason: this.#failure.error });
+      if (this.#failure !== undefined) throw apiError('swarm-state-unusable', { reason: this.#failure.error });
       await this.#untilReady(running.member.nodeId, init, signal);
       return running.member.nodeId;
     });
@@ -163,7 +172,7 @@ export class SwarmNode implements SwarmControl, LogsPort {
       await this.#endMembership();
     });
     const late = Promise.withResolvers<never>();
-    const stopTimer = this.#options.clock.after(LEAVE_TIMEOUT_MS, () => late.reject(new Unavailable('leave-timeout')));
+    const stopTimer = this.#options.clock.after(LEAVE_TIMEOUT_MS, () => late.reject(nodeError('leave-timeout')));
     try {
       await Promise.race([left, late.promise]);
     } finally {
@@ -174,7 +183,7 @@ export class SwarmNode implements SwarmControl, LogsPort {
   /** Resolves when the node manages again, or after a while without: it goes on trying. A wrong key leaves everything as it was. */
   async unlock(unlockKey: string, signal: AbortSignal): Promise<void> {
     await this.#exclusively('unlock', async () => {
-      if (!this.#isLocked) throw new Refusal('swarm-not-locked');
+      if (!this.#isLocked) throw apiError('swarm-not-locked');
       await this.#takeUp(unlockKey);
       await waitUntil({
         clock: this.#options.clock,
@@ -209,7 +218,7 @@ export class SwarmNode implements SwarmControl, LogsPort {
   }
 
   async *taskLogs(task: Task, options: ContainerLogOptions, signal: AbortSignal): AsyncGenerator<ContainerLogRecord> {
-    if (this.#running === undefined) throw new Unavailable('agent-stopped');
+    if (this.#running === undefined) throw agentError('agent-stopped');
     yield* this.#running.taskLogs(task, options, signal);
   }
 
@@ -227,7 +236,7 @@ export class SwarmNode implements SwarmControl, LogsPort {
   /** State that can't be used is still there, and its key with it. */
   #refuseMember(): void {
     const isMember = this.#running !== undefined || this.#failure !== undefined || this.#isLocked;
-    if (isMember) throw new Refusal('already-in-swarm');
+    if (isMember) throw apiError('already-in-swarm');
   }
 
   /** Rejects for a wrong unlock key alone. */
@@ -241,7 +250,7 @@ export class SwarmNode implements SwarmControl, LogsPort {
       this.#failure = undefined;
       this.#isLocked = false;
     } catch (error) {
-      const code = error instanceof Refusal ? error.code : undefined;
+      const code = error instanceof RucheError ? error.code : undefined;
       if (code === 'unlock-key-wrong' || code === 'unlock-key-malformed') throw error;
       this.#isLocked = code === 'swarm-locked';
       if (this.#isLocked) {
@@ -350,7 +359,7 @@ export class SwarmNode implements SwarmControl, LogsPort {
       if (this.#running !== running) return;
       this.#running = undefined;
       await running.leave();
-      this.#failure = { error: new Refusal('node-removed').message };
+      this.#failure = { error: nodeError('node-removed').message };
     };
     // A leave that is under way does the same and more.
     this.#exclusively('leave', stopTasks).catch((error: unknown) =>
@@ -375,7 +384,7 @@ export class SwarmNode implements SwarmControl, LogsPort {
         };
       },
     });
-    if (end === 'late') throw new Unavailable('join-timeout');
+    if (end === 'late') throw nodeError('join-timeout');
     if (end === 'aborted') throw signal.reason;
   }
 
@@ -386,7 +395,7 @@ export class SwarmNode implements SwarmControl, LogsPort {
   }
 
   async #exclusively<T>(what: string, work: () => Promise<T>): Promise<T> {
-    if (this.#changing !== undefined) throw new Unavailable('membership-changing', { what: this.#changing });
+    if (this.#changing !== undefined) throw nodeError('membership-changing', { what: this.#changing });
     this.#changing = what;
     const change = work().finally(() => {
       this.#changing = undefined;

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import type { NetworkStatus } from '../../agent/index.ts';
-import { type Clock, Unavailable } from '../../base/index.ts';
+import type { Clock } from '../../base/index.ts';
 import { tproxyProbe } from '../../diagnostics/index.ts';
 import {
   canEncrypt,
@@ -19,6 +19,7 @@ import {
   type RunOnText,
   TunnelKeys,
 } from '../../network/index.ts';
+import { nodeError } from '../errors.ts';
 
 /** What takes longer hangs. */
 const PROGRAM_TIMEOUT_MS = 10_000;
@@ -134,6 +135,6 @@ function onText(run: RunShort): RunOnText {
     const more = { input, maxOutputBytes: MAX_OUTPUT_BYTES };
     const { code, stdout, stderr } = await run(program, args, PROGRAM_TIMEOUT_MS, more);
     if (code === 0) return stdout;
-    throw new Unavailable('network-program-failed', { command: [program, ...args].join(' '), why: stderr.trim() });
+    throw nodeError('network-program-failed', { command: [program, ...args].join(' '), why: stderr.trim() });
   };
 }

@@ -1,5 +1,4 @@
 import { portsMadeWith } from '../../agent/index.ts';
-import { Refusal, Unavailable } from '../../base/index.ts';
 import type { ContainerInspect, Engine } from '../../engine/index.ts';
 import {
   compareTimestamps,
@@ -11,6 +10,7 @@ import {
   type TaskId,
 } from '../../model/index.ts';
 import type { LeftTasks } from '../../network/index.ts';
+import { nodeError } from '../errors.ts';
 
 /** An engine tells of its containers from memory. */
 const LIST_TIMEOUT_MS = 10_000;
@@ -65,10 +65,10 @@ function byTask<Given>(
 export function toldNetwork(told: ReadonlyMap<string, NetworkFact>, id: NetworkId): NetworkFacts {
   const fact = told.get(id);
   if (fact?.Kind === 'network') return fact;
-  throw new Unavailable('network-not-told', { id });
+  throw nodeError('network-not-told', { id });
 }
 
 /** For a node without networks of the swarm, which is given tasks in any but that of published ports only if it had them before. */
 export function requireNoOverlay(told: ReadonlyMap<string, NetworkFact>, ids: readonly NetworkId[], why: string): void {
-  if (ids.some((id) => !toldNetwork(told, id).Ingress)) throw new Refusal('overlay-missing', { why });
+  if (ids.some((id) => !toldNetwork(told, id).Ingress)) throw nodeError('overlay-missing', { why });
 }

@@ -2,9 +2,10 @@ import { existsSync, lstatSync } from 'node:fs';
 import { chmod, chown, mkdir, readdir, rm, rmdir, stat, statfs, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { TaskFile, TaskFiles } from '../../agent/index.ts';
-import { messageOf, Refusal } from '../../base/index.ts';
+import { messageOf, RucheError } from '../../base/index.ts';
 import type { TaskId } from '../../model/index.ts';
 import { execOutput } from '../../os/index.ts';
+import { nodeError } from '../errors.ts';
 
 // <directory>/<task id>/0, 1, …   the task's files
 // <directory>/<task id>/whole     made after them, removed before them
@@ -55,9 +56,9 @@ export class TmpfsFiles implements TaskFiles {
         await writeFile(this.pathOf(taskId, WHOLE), '');
       } catch (cause) {
         await this.#remove([taskId]);
-        throw cause instanceof Refusal
+        throw cause instanceof RucheError
           ? cause
-          : new Refusal('payloads-not-written', { reason: messageOf(cause), cause });
+          : nodeError('payloads-not-written', { reason: messageOf(cause), cause });
       }
     });
   }
@@ -92,10 +93,10 @@ export class TmpfsFiles implements TaskFiles {
     try {
       await mkdir(this.#directory, { recursive: true, mode: 0o700 });
     } catch (cause) {
-      throw new Refusal('payloads-not-written', { reason: messageOf(cause), cause });
+      throw nodeError('payloads-not-written', { reason: messageOf(cause), cause });
     }
     if (!isOurs(this.#directory))
-      throw new Refusal('payloads-not-written', { reason: `${this.#directory} is open to others: remove it` });
+      throw nodeError('payloads-not-written', { reason: `${this.#directory} is open to others: remove it` });
   }
 
   async #putInMemory(): Promise<void> {
@@ -106,7 +107,7 @@ export class TmpfsFiles implements TaskFiles {
       await run('mount', '-t', 'tmpfs', '-o', `mode=0700,nosuid,nodev,size=${MEMORY_SHARE}`, 'tmpfs', directory);
     } catch (cause) {
       if (await isInMemory(directory)) return;
-      throw new Refusal('payloads-no-memory', {
+      throw nodeError('payloads-no-memory', {
         directory: dirname(directory),
         reason: messageOf(cause).trim(),
         cause,

@@ -2,8 +2,8 @@ import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { noNetwork } from '../../agent/index.ts';
-import type { ResolvedInit, ResolvedJoin } from '../../api/index.ts';
-import { assert, Refusal, Unavailable } from '../../base/index.ts';
+import { apiError, type ResolvedInit, type ResolvedJoin } from '../../api/index.ts';
+import { assert, isRetryable } from '../../base/index.ts';
 import { parseConfiguration } from '../../daemon/configuration.ts';
 import { createLog } from '../../daemon/log.ts';
 import { Measures } from '../../daemon/metrics/measures.ts';
@@ -38,7 +38,7 @@ export class TestNodes {
 
   /** With a state directory of this name: the one that was there before goes on. */
   async open(hostname: string, wall = wallClock, measures = new Measures()): Promise<SwarmNode> {
-    const nothing = () => Promise.reject(new Refusal('page-not-found'));
+    const nothing = () => Promise.reject(apiError('page-not-found'));
     const engine = new SimulatedEngine({ clock: systemClock() });
     this.engines.set(hostname, engine);
     const node: NodeEngine = {
@@ -112,7 +112,7 @@ export async function change(by: SwarmNode, build: (view: View) => readonly Chan
       if (applied) return;
       assert(Date.now() <= end, 'the change is refused again and again');
     } catch (error) {
-      if (!(error instanceof Unavailable) || Date.now() > end) throw error;
+      if (!isRetryable(error) || Date.now() > end) throw error;
       await new Promise((resolve) => setTimeout(resolve, 100));
     }
   }

@@ -202,5 +202,5 @@ export class Chaos {
 
 /** By name: a core that was built anew has classes of its own. */
 function isRefusal(error: unknown): boolean {
-  return error instanceof Error && (error.name === 'Refusal' || error.name === 'Unavailable');
+  return error instanceof Error && error.name === 'RucheError';
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Unavailable } from '../../base/index.ts';
+import { raftError } from '../../raft/index.ts';
 import { decodeMessage, encodeMessage, type MemberMessage } from './message-codec.ts';
 
 const envelope = { from: 'n1', to: 'n2', term: 7 };
@@ -44,7 +44,7 @@ test('a proposal and its answers do too, the refusal with its text', () => {
     { kind: 'proposed', life: 1, ticket: 2, index: 5, term: 7 },
   ] as const)
     expect(decodeMessage(encodeMessage(message), 'n1', 'n2')).toMatchObject(message);
-  const error = new Unavailable('leadership-moving', { to: 'n3', cause: new Error('not sent') });
+  const error = raftError('leadership-moving', { to: 'n3', cause: new Error('not sent') });
   const told = decodeMessage(encodeMessage({ kind: 'refused', life: 1, ticket: 2, error }), 'n1', 'n2');
   expect(told).toMatchObject({ error: { code: 'leadership-moving', message: error.message } });
 });

@@ -1,6 +1,7 @@
 import { Packr } from 'msgpackr';
-import { type ErrorCode, errorRegistry, messageOf, Refusal, Unavailable } from '../../base/index.ts';
+import { errorFromWire, errorToWire, messageOf, type RucheError } from '../../base/index.ts';
 import type { Entry, MemberId, Message, Position } from '../../raft/index.ts';
+import { rpcError } from '../../rpc/index.ts';
 import { kindNumber, kindOf } from './records.ts';
 
 /** What members say to each other: the core's messages, and proposals on their way to the leader and back. */
@@ -9,7 +10,7 @@ export type MemberMessage =
   /** `life` tells one run of the sender's process from the next; with the ticket it names the proposal. */
   | { readonly kind: 'propose'; readonly life: number; readonly ticket: number; readonly command: Uint8Array }
   | ({ readonly kind: 'proposed'; readonly life: number; readonly ticket: number } & Position)
-  | { readonly kind: 'refused'; readonly life: number; readonly ticket: number; readonly error: Refusal };
+  | { readonly kind: 'refused'; readonly life: number; readonly ticket: number; readonly error: RucheError };
 
 export type HeardMessage = MemberMessage & { readonly epoch: number | undefined };
 
@@ -86,16 +87,12 @@ const snapshot = record({
   configuration: record({ voters: names, learners: names, outgoingVoters: names }),
 });
 const error: Field = {
-  write: (value) => {
-    const { code, facts } = value as Refusal;
-    const plain = Object.entries(facts).filter(([, fact]) => typeof fact === 'string' || typeof fact === 'number');
-    return [code, Object.fromEntries(plain)];
-  },
+  // A proposal that the leader rejected can always be retried, whatever the reason was.
+  write: (value) => ({ ...errorToWire(value as RucheError), retryable: true }),
   read: (value) => {
-    const [code, facts] = Array.isArray(value) ? value : [];
-    if (typeof code !== 'string' || !Object.hasOwn(errorRegistry, code)) throw new Error('no known error');
-    // Looked up one line above.
-    return new Unavailable(code as ErrorCode, typeof facts === 'object' && facts !== null ? facts : {});
+    const received = errorFromWire(value);
+    if (received === undefined) throw new Error('no known error');
+    return received;
   },
 };
 
@@ -143,7 +140,7 @@ export function encodeMessage(message: MemberMessage, epoch?: number): Uint8Arra
 /** Throws `message-version` or `message-malformed`: another version of Ruche, or none. */
 export function decodeMessage(encoded: Uint8Array, from: MemberId, to: MemberId): HeardMessage {
   const version = encoded[0];
-  if (version !== FORMAT_VERSION) throw new Refusal('message-version', { version, known: FORMAT_VERSION });
+  if (version !== FORMAT_VERSION) throw rpcError('message-version', { version: version ?? 0, known: FORMAT_VERSION });
   try {
     const [number, fields, told]: unknown[] = packr.unpack(encoded.subarray(1));
     const [kind, codec] = kinds[Number(count.read(number))] ?? [];
@@ -152,6 +149,6 @@ export function decodeMessage(encoded: Uint8Array, from: MemberId, to: MemberId)
     // The fields of the kind were read one by one.
     return codec.readInto({ kind, from, to, epoch }, fields) as HeardMessage;
   } catch (cause) {
-    throw new Refusal('message-malformed', { at: 'message of a manager', problem: messageOf(cause), cause });
+    throw rpcError('message-malformed', { at: 'message of a manager', problem: messageOf(cause), cause });
   }
 }

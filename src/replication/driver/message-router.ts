@@ -1,4 +1,4 @@
-import { messageOf, Refusal } from '../../base/index.ts';
+import { messageOf, RucheError } from '../../base/index.ts';
 import type { MemberId, Message, Position } from '../../raft/index.ts';
 import type { ManagerLog } from '../runtime.ts';
 import { decodeMessage, encodeMessage, type HeardMessage, type MemberMessage } from './message-codec.ts';
@@ -89,7 +89,7 @@ export class Mail {
       // Told before the entry itself is sent: whoever applies it knows that it is awaited.
       this.#post(from, { kind: 'proposed', life, ticket, ...this.#options.propose(command, from) });
     } catch (error) {
-      if (!(error instanceof Refusal)) throw error;
+      if (!(error instanceof RucheError)) throw error;
       this.#post(from, { kind: 'refused', life, ticket, error });
     }
   }

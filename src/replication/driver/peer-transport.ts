@@ -1,4 +1,4 @@
-import { type Cancel, Refusal } from '../../base/index.ts';
+import { type Cancel, RucheError } from '../../base/index.ts';
 import type { NodeId } from '../../model/index.ts';
 import type { MemberId } from '../../raft/index.ts';
 import { type Peers, raftMessages, raftSnapshot, type Stream } from '../../rpc/index.ts';
@@ -37,7 +37,7 @@ export function peerTransport(peers: Peers, onForbidden: (by: NodeId) => void = 
       if (lane === 'control') listener?.disconnected(to);
     } catch (error) {
       // It is not there: the next message tries again, after a pause of the connections' own.
-      if (!(error instanceof Refusal)) throw error;
+      if (!(error instanceof RucheError)) throw error;
     } finally {
       ways.delete(`${lane} ${to}`);
     }

@@ -1,5 +1,5 @@
-import { Unavailable } from '../../base/index.ts';
-import type { Entry, MemberId, Position } from '../../raft/index.ts';
+import { type Entry, type MemberId, type Position, raftError } from '../../raft/index.ts';
+import { replicationError } from '../errors.ts';
 import type { CommittedEntry } from '../replicated-log.ts';
 
 /** How long a leader may take to answer and to commit what another manager proposed, in ticks: as long as an action may take. */
@@ -44,7 +44,7 @@ export class Proposals {
     const proposal = this.#forwarded.get(ticket);
     if (proposal === undefined) return;
     this.#forwarded.delete(ticket);
-    if (index <= applied) proposal.reject(new Unavailable('outcome-unknown'));
+    if (index <= applied) proposal.reject(replicationError('outcome-unknown'));
     else this.#placed.set(index, { ...proposal, term });
   }
 
@@ -66,7 +66,7 @@ export class Proposals {
       this.#placed.delete(entry.index);
       if (proposal.term === entry.term) proposal.resolve(entry);
       // Another leader's entry stands in its place: it never was in the log.
-      else proposal.reject(new Unavailable('leadership-moving', { to: leader }));
+      else proposal.reject(raftError('leadership-moving', { to: leader ?? 'another manager' }));
     }
   }
 
@@ -75,7 +75,7 @@ export class Proposals {
       for (const [key, proposal] of open) {
         if (--proposal.ticksLeft > 0) continue;
         open.delete(key);
-        proposal.reject(new Unavailable('outcome-unknown'));
+        proposal.reject(replicationError('outcome-unknown'));
       }
     }
   }
@@ -85,6 +85,6 @@ export class Proposals {
     const lost = [...this.#placed.values(), ...this.#forwarded.values()];
     this.#placed.clear();
     this.#forwarded.clear();
-    for (const { reject } of lost) reject(new Unavailable('outcome-unknown', cause === undefined ? {} : { cause }));
+    for (const { reject } of lost) reject(replicationError('outcome-unknown', cause === undefined ? {} : { cause }));
   }
 }

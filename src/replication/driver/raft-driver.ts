@@ -1,4 +1,4 @@
-import { type Cancel, type Clock, type Random, Refusal, Unavailable } from '../../base/index.ts';
+import { baseError, type Cancel, type Clock, type Random, RucheError } from '../../base/index.ts';
 import {
   type Effects,
   isMember,
@@ -6,11 +6,14 @@ import {
   type MemberId,
   type MemberStatus,
   Raft,
+  raftError,
   type Settings,
   type Snapshot,
   type Status,
 } from '../../raft/index.ts';
+import { storeError } from '../../store/index.ts';
 import type { Recovered, WriteAheadLog } from '../../wal/index.ts';
+import { replicationError } from '../errors.ts';
 import { LeadershipNews } from '../leadership-notifier.ts';
 import type { CommittedEntry, Leadership, ReplicatedLog, StateMachine } from '../replicated-log.ts';
 import type { ManagerLog, NextTurn } from '../runtime.ts';
@@ -139,7 +142,8 @@ export class ClusterLog implements ReplicatedLog {
       step: (message) => this.#wasRemoved || this.#tell((raft) => raft.step(message)),
       propose: (command, from) => {
         // Its certificate may still be good for others: only who shares the log writes to it.
-        if (!isMember(this.#raft.status.configuration, from)) throw new Unavailable('log-not-shared', { member: from });
+        if (!isMember(this.#raft.status.configuration, from))
+          throw replicationError('log-not-shared', { member: from });
         const adopted = options.adopt?.(command) ?? command;
         // Whoever sent it did so as well, but may be of a later version than this leader.
         machine.check(adopted);
@@ -201,9 +205,9 @@ export class ClusterLog implements ReplicatedLog {
       this.#refuse();
       this.#options.machine.check(bytes);
       const { leader } = this.#raft;
-      if (leader === undefined) throw new Unavailable('no-leader');
+      if (leader === undefined) throw storeError('no-leader');
       if (leader === this.#options.id) return this.#proposals.placed(this.#place(bytes));
-      if (asLeader) throw new Unavailable('not-leader', { leader });
+      if (asLeader) throw raftError('not-leader', { leader });
       return this.#proposals.forwarded((ticket) => this.#mail.forward(leader, ticket, bytes));
     } catch (error) {
       return Promise.reject(error);
@@ -212,8 +216,8 @@ export class ClusterLog implements ReplicatedLog {
 
   readBarrier(isUrgent = false): Promise<void> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
-    if (this.#isClosed) return Promise.reject(new Unavailable('manager-stopping'));
-    if (isUrgent && this.#raft.isCutOff) return Promise.reject(new Unavailable('no-leader'));
+    if (this.#isClosed) return Promise.reject(replicationError('manager-stopping'));
+    if (isUrgent && this.#raft.isCutOff) return Promise.reject(storeError('no-leader'));
     return this.#barriers.wait(
       this.#ask((raft) => raft.read()),
       isUrgent,
@@ -254,7 +258,7 @@ export class ClusterLog implements ReplicatedLog {
     if (this.#isClosed) return;
     this.#isClosed = true;
     if (this.#failure === undefined && this.#raft.role === 'leader') await handOver(this, this.#options);
-    this.#end(new Unavailable('manager-stopping'));
+    this.#end(replicationError('manager-stopping'));
     // First, for a snapshot that arrives waits for the disk, which may wait for room.
     const written = this.#writer.close();
     await this.#receiver.close();
@@ -267,9 +271,9 @@ export class ClusterLog implements ReplicatedLog {
 
   #refuse(): void {
     if (this.#failure !== undefined) throw this.#failure;
-    if (this.#isClosed) throw new Unavailable('manager-stopping');
+    if (this.#isClosed) throw replicationError('manager-stopping');
     if (this.#proposals.count >= MAX_OPEN_PROPOSALS)
-      throw new Unavailable('queue-full', { what: 'the log', limit: MAX_OPEN_PROPOSALS });
+      throw baseError('queue-full', { what: 'the log', limit: MAX_OPEN_PROPOSALS });
   }
 
   /** Writes a command behind the leader's log. */
@@ -279,14 +283,14 @@ export class ClusterLog implements ReplicatedLog {
 
   /** Asks something of the core. What it refuses comes out; what is broken in it ends this member. */
   #ask<T>(change: (raft: Raft) => T): T {
-    if (this.#hasEnded) throw this.#failure ?? new Unavailable('manager-stopping');
+    if (this.#hasEnded) throw this.#failure ?? replicationError('manager-stopping');
     this.#flushSoon();
     try {
       return change(this.#raft);
     } catch (error) {
-      if (error instanceof Refusal) throw error;
+      if (error instanceof RucheError) throw error;
       this.#fail(error);
-      throw new Unavailable('outcome-unknown', { cause: error });
+      throw replicationError('outcome-unknown', { cause: error });
     }
   }
 

@@ -1,5 +1,6 @@
-import { type Cancel, type Clock, Unavailable } from '../../base/index.ts';
+import type { Cancel, Clock } from '../../base/index.ts';
 import type { ReadyRead } from '../../raft/index.ts';
+import { storeError } from '../../store/index.ts';
 
 /** How long a read waits for a leader and a majority that confirms it, ms: several elections. */
 const READ_TIMEOUT_MS = 10_000;
@@ -27,7 +28,7 @@ export class Barriers {
     return new Promise((resolve, reject) => {
       const stopTimer = this.#clock.after(READ_TIMEOUT_MS, () => {
         this.#open = this.#open.filter((other) => other !== barrier);
-        reject(new Unavailable('no-leader'));
+        reject(storeError('no-leader'));
       });
       const barrier: Barrier = { ticket, isUrgent, index: undefined, resolve, reject, stopTimer };
       this.#open.push(barrier);
@@ -53,7 +54,7 @@ export class Barriers {
 
   /** No leader is to be expected. */
   rejectUrgent(): void {
-    if (this.#open.length > 0) this.#reject(new Unavailable('no-leader'), ({ isUrgent }) => isUrgent);
+    if (this.#open.length > 0) this.#reject(storeError('no-leader'), ({ isUrgent }) => isUrgent);
   }
 
   rejectAll(error: Error): void {

@@ -1,6 +1,6 @@
-import { type Clock, messageOf, Refusal, Unavailable } from '../../base/index.ts';
+import { type Clock, messageOf, RucheError } from '../../base/index.ts';
 import type { ChunkMessage, Snapshot } from '../../raft/index.ts';
-import type { WriteAheadLog } from '../../wal/index.ts';
+import { type WriteAheadLog, walError } from '../../wal/index.ts';
 import type { StateMachine } from '../replicated-log.ts';
 import type { ManagerLog } from '../runtime.ts';
 import { Rest } from './disk-backoff.ts';
@@ -49,7 +49,7 @@ class Arrival {
   async *chunks({ clock, onStored, onRefused, settled }: SnapshotReceiverOptions): AsyncGenerator<Uint8Array> {
     while (this.last === undefined) {
       const chunk = this.#waiting.shift();
-      if (this.isGivenUp) throw new Unavailable('snapshot-gone', { index: this.snapshot.index });
+      if (this.isGivenUp) throw walError('snapshot-gone', { index: this.snapshot.index });
       if (chunk === undefined) {
         const cancel = clock.after(ARRIVAL_PATIENCE_MS, () => {
           if (this.isGivenUp || this.#waiting.length > 0) return;
@@ -113,8 +113,8 @@ export class SnapshotReceiver {
       onInstalled(snapshot);
       if (arrival.last !== undefined) onStored(arrival.last);
     } catch (error) {
-      if (arrival.isGivenUp && error instanceof Refusal && error.code === 'snapshot-gone') return;
-      if (error instanceof Refusal && error.code === 'log-disk-full') {
+      if (arrival.isGivenUp && error instanceof RucheError && error.code === 'snapshot-gone') return;
+      if (error instanceof RucheError && error.code === 'log-disk-full') {
         log.warn({ index, error: messageOf(error) }, 'snapshot not installed');
         // Told at once, the leader would send it again for each chunk that is still on its way, and each time more of them.
         await this.#rest.take();

@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { RucheError } from '../../base/index.ts';
 import type { ChunkMessage, ChunkRequest, MemberId } from '../../raft/index.ts';
 import type { WriteAheadLog } from '../../wal/index.ts';
 
@@ -79,7 +79,7 @@ export class SnapshotSender {
       if (chunk !== undefined) send({ ...request, ...chunk });
     } catch (error) {
       this.#readers.delete(to);
-      if (error instanceof Refusal && error.code === 'snapshot-gone') onGone(to);
+      if (error instanceof RucheError && error.code === 'snapshot-gone') onGone(to);
       else onFailed(error);
     }
   }

@@ -1,4 +1,4 @@
-import { type Cancel, ManualClock, type Random, SeededRandom, Unavailable } from '../../base/index.ts';
+import { type Cancel, isRetryable, ManualClock, type Random, SeededRandom } from '../../base/index.ts';
 import type { MemberChange } from '../../raft/index.ts';
 import { Store } from '../../store/index.ts';
 import { openLog } from '../../wal/index.ts';
@@ -114,7 +114,7 @@ export class TestCluster {
         if (log.changeMembers([{ member, part }]) <= log.status().committed) return;
       } catch (error) {
         // Another change is under way, or it has not caught up.
-        if (!(error instanceof Unavailable)) throw error;
+        if (!isRetryable(error)) throw error;
       }
       await this.pass(TICK_MS);
     }

@@ -1,4 +1,4 @@
-import { type Clock, type Instant, messageOf, Refusal } from '../../base/index.ts';
+import { type Clock, type Instant, messageOf, RucheError } from '../../base/index.ts';
 import type { PersistBatch } from '../../raft/index.ts';
 import type { HardState, LogRecord, WriteAheadLog } from '../../wal/index.ts';
 import type { ManagerLog } from '../runtime.ts';
@@ -91,7 +91,7 @@ export class DiskWriter {
         await wal.append(records, hardState);
         return true;
       } catch (error) {
-        if (!(error instanceof Refusal) || error.code !== 'log-disk-full') throw error;
+        if (!(error instanceof RucheError) || error.code !== 'log-disk-full') throw error;
         if (tries === 1) log.warn({ error: messageOf(error) }, 'log not written');
         await this.#rest.take();
         if (this.#rest.isOver) return false;

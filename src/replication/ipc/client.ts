@@ -1,5 +1,6 @@
-import { type Cancel, type Clock, receivedError, sentError, Unavailable } from '../../base/index.ts';
-import type { MemberChange, Status } from '../../raft/index.ts';
+import { type Cancel, type Clock, deserializeError, serializeError } from '../../base/index.ts';
+import { type MemberChange, raftError, type Status } from '../../raft/index.ts';
+import { replicationError } from '../errors.ts';
 import { LeadershipNews } from '../leadership-notifier.ts';
 import type { CommittedEntry, Leadership, MemberLog, StateMachine } from '../replicated-log.ts';
 import type { NextTurn } from '../runtime.ts';
@@ -94,11 +95,11 @@ export class LinkedLog implements MemberLog {
     const { machine, pulse } = this.#options;
     machine.check(bytes);
     const { role, term, leader } = this.#leadership.now;
-    if (asLeader && role !== 'leader') throw new Unavailable('not-leader', { leader });
+    if (asLeader && role !== 'leader') throw raftError('not-leader', { leader });
     // The snapshot that is wanted is made with the next entry, which is this one.
     if (pulse().isSnapshotWanted !== this.#wasSnapshotWanted) this.#tell();
     const place = await this.#ask({ what: 'propose', bytes, ...(asLeader && { term }) }, bytes);
-    if (place === undefined) throw new Unavailable('outcome-unknown');
+    if (place === undefined) throw replicationError('outcome-unknown');
     return { ...place, bytes };
   }
 
@@ -116,7 +117,7 @@ export class LinkedLog implements MemberLog {
   }
 
   status(): Status {
-    if (this.#status === undefined) throw new Unavailable('manager-starting');
+    if (this.#status === undefined) throw replicationError('manager-starting');
     return this.#status;
   }
 
@@ -153,12 +154,12 @@ export class LinkedLog implements MemberLog {
   async #close(): Promise<void> {
     if (!this.#isNotOpened) await Promise.allSettled([this.#post({ what: 'close' })]);
     this.#cancelPulse();
-    this.#rejectAll(new Unavailable('manager-stopping'));
+    this.#rejectAll(replicationError('manager-stopping'));
   }
 
   #ask(ask: Ask, bytes?: Uint8Array): Promise<Place> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
-    if (this.#closing !== undefined) return Promise.reject(new Unavailable('manager-stopping'));
+    if (this.#closing !== undefined) return Promise.reject(replicationError('manager-stopping'));
     return this.#post(ask, bytes);
   }
 
@@ -244,7 +245,7 @@ export class LinkedLog implements MemberLog {
         return;
       case 'not-opened':
         this.#isNotOpened = true;
-        this.#fail(receivedError(message.error));
+        this.#fail(deserializeError(message.error));
         return;
       case 'want-snapshot': {
         const { stream } = message;
@@ -261,7 +262,7 @@ export class LinkedLog implements MemberLog {
         onRemoved();
         return;
       default:
-        this.#fail(receivedError(message.error));
+        this.#fail(deserializeError(message.error));
     }
   }
 
@@ -306,20 +307,20 @@ export class LinkedLog implements MemberLog {
     const reader = new PieceReader(stream, (wish) => line.post(wish));
     this.#reader = reader;
     const [restored] = await Promise.allSettled([machine.restore(mark, reader)]);
-    line.post({ kind: 'restored', ...(restored.status === 'rejected' && { error: sentError(restored.reason) }) });
+    line.post({ kind: 'restored', ...(restored.status === 'rejected' && { error: serializeError(restored.reason) }) });
   }
 
   #answered({ ticket, place, error }: Omit<Extract<ToStore, { kind: 'answer' }>, 'kind'>): void {
     const asked = this.#asked.get(ticket);
     this.#asked.delete(ticket);
     if (error === undefined) asked?.resolve(place);
-    else asked?.reject(receivedError(error));
+    else asked?.reject(deserializeError(error));
   }
 
   #fail(error: Error): void {
     if (this.#failure !== undefined) return;
     this.#failure = error;
-    this.#rejectAll(new Unavailable('outcome-unknown', { cause: error }));
+    this.#rejectAll(replicationError('outcome-unknown', { cause: error }));
     // Who opens it tells of it; later the process can't go on.
     if (this.found !== undefined) this.#options.onFatal(error);
     else this.#opened.reject(error);

@@ -1,6 +1,6 @@
 import { MessageChannel } from 'node:worker_threads';
 import { afterEach, expect, test } from 'vitest';
-import { type Line, ManualClock, SeededRandom, sentError } from '../../base/index.ts';
+import { type Line, ManualClock, SeededRandom, serializeError } from '../../base/index.ts';
 import { encodeEntry, Store } from '../../store/index.ts';
 import { nodeObject, put } from '../../store/testing.ts';
 import { TICK_MS } from '../driver/raft-driver.ts';
@@ -189,7 +189,7 @@ test('an entry that the store can not apply ends the start, and says which it is
 
 test('a log that can not be read ends the start, though nobody is there to close it', async () => {
   const { near, far } = lines();
-  far.post({ kind: 'not-opened', error: sentError(new Error('damaged at byte 7')) });
+  far.post({ kind: 'not-opened', error: serializeError(new Error('damaged at byte 7')) });
   const pulse = { storeTime: 0, snapshotInterval: 1, entriesForSlowFollowers: 0, isSnapshotWanted: false };
   const ignore = () => undefined;
   const machine = new StoreMachine(new Store(), nextTurn);

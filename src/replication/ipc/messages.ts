@@ -1,4 +1,4 @@
-import type { Instant, Line, SentError } from '../../base/index.ts';
+import type { Instant, Line, SerializedError } from '../../base/index.ts';
 import type { MemberChange, Status } from '../../raft/index.ts';
 import type { Leadership, SnapshotMark } from '../replicated-log.ts';
 import type { Piece, PieceWish } from './snapshot-chunks.ts';
@@ -26,7 +26,7 @@ export type ToLog =
   | ({ readonly kind: 'pulse' } & Pulse)
   /** Bytes of entries that are applied, since the last time. */
   | { readonly kind: 'applied'; readonly bytes: number }
-  | { readonly kind: 'restored'; readonly error?: SentError }
+  | { readonly kind: 'restored'; readonly error?: SerializedError }
   /** A snapshot that was asked for: its pieces can be had. */
   | { readonly kind: 'snapshot'; readonly stream: number; readonly mark: SnapshotMark }
   | Piece
@@ -48,14 +48,14 @@ export interface Found {
 export type ToStore =
   /** All that was on the disk was told before it. */
   | { readonly kind: 'opened'; readonly leadership: Leadership; readonly status: Status; readonly found: Found }
-  | { readonly kind: 'not-opened'; readonly error: SentError }
+  | { readonly kind: 'not-opened'; readonly error: SerializedError }
   | { readonly kind: 'apply'; readonly entries: readonly SentEntry[] }
   | {
       readonly kind: 'answer';
       readonly ticket: number;
       /** Of a proposal. */
       readonly place?: { readonly index: number; readonly term: number };
-      readonly error?: SentError;
+      readonly error?: SerializedError;
     }
   | { readonly kind: 'leadership'; readonly leadership: Leadership }
   | { readonly kind: 'status'; readonly status: Status }
@@ -63,7 +63,7 @@ export type ToStore =
   | { readonly kind: 'want-snapshot'; readonly stream: number }
   | { readonly kind: 'snapshot-written' }
   | { readonly kind: 'removed' }
-  | { readonly kind: 'fatal'; readonly error: SentError }
+  | { readonly kind: 'fatal'; readonly error: SerializedError }
   | Piece
   | PieceWish;
 

@@ -1,4 +1,4 @@
-import { alone, receivedError } from '../../base/index.ts';
+import { alone, deserializeError } from '../../base/index.ts';
 import { checkEntry, decodeEntry } from '../../store/index.ts';
 import type { CommittedEntry, SnapshotMark, StateMachine } from '../replicated-log.ts';
 import type { LogLine, ToLog } from './messages.ts';
@@ -85,7 +85,7 @@ export class SentMachine implements StateMachine {
         return;
       case 'restored':
         if (message.error === undefined) this.#restoring?.resolve();
-        else this.#restoring?.reject(receivedError(message.error));
+        else this.#restoring?.reject(deserializeError(message.error));
         return;
       case 'snapshot':
         if (message.stream === this.#wanted?.reader.stream)

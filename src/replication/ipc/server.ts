@@ -1,7 +1,7 @@
-import { type Cancel, type Instant, messageOf, Refusal, sentError, Unavailable } from '../../base/index.ts';
-import { isMember, type MemberId, type Status } from '../../raft/index.ts';
+import { type Cancel, type Instant, messageOf, RucheError, serializeError } from '../../base/index.ts';
+import { isMember, type MemberId, raftError, type Status } from '../../raft/index.ts';
 import { entryAt } from '../../store/index.ts';
-import type { Recovered } from '../../wal/index.ts';
+import { type Recovered, walError } from '../../wal/index.ts';
 import { openClusterLog } from '../driver/open-cluster-log.ts';
 import { type ClusterLog, type ClusterLogOptions, DISK_STALL_MS, isStalled } from '../driver/raft-driver.ts';
 import type { Ask, LogLine, Pulse, ToLog, ToStore } from './messages.ts';
@@ -94,7 +94,7 @@ export class LogServer {
         onSnapshot: () => line.post({ kind: 'snapshot-written' }),
         isStuck: () => this.#silentBeats >= SILENT_BEATS,
         adopt: (bytes) => entryAt(bytes, this.#storeTime()),
-        onFatal: (error) => line.post({ kind: 'fatal', error: sentError(error) }),
+        onFatal: (error) => line.post({ kind: 'fatal', error: serializeError(error) }),
         onRemoved: () => line.post({ kind: 'removed' }),
       });
       this.#log = log;
@@ -108,7 +108,7 @@ export class LogServer {
       return log;
     } catch (error) {
       await options.wal.close();
-      line.post({ kind: 'not-opened', error: sentError(error) });
+      line.post({ kind: 'not-opened', error: serializeError(error) });
       return undefined;
     }
   }
@@ -124,10 +124,10 @@ export class LogServer {
     let answer: Answer | undefined;
     try {
       const log = await this.#opening;
-      if (log === undefined) throw new Unavailable('log-closed');
+      if (log === undefined) throw walError('log-closed');
       answer = await this.#carryOut(log, ticket, ask);
     } catch (error) {
-      answer = { error: sentError(error) };
+      answer = { error: serializeError(error) };
     }
     if (answer !== undefined) line.post({ kind: 'answer', ticket, ...answer });
   }
@@ -163,7 +163,7 @@ export class LogServer {
     const told = log.leadership();
     // Its word that it leads may have crossed with the news that it does not, or does so again.
     if (term !== undefined && (told.role !== 'leader' || told.term !== term))
-      throw new Unavailable('not-leader', { leader: told.leader });
+      throw raftError('not-leader', { leader: told.leader });
     this.#machine.own(bytes, ticket);
     try {
       const entry = await log.propose(bytes, term !== undefined);
@@ -197,7 +197,7 @@ export class LogServer {
       log.transferLeadership();
       notes.warn({}, `lead handed over: ${why}`);
     } catch (error) {
-      if (!(error instanceof Refusal)) throw error;
+      if (!(error instanceof RucheError)) throw error;
       notes.warn({ reason: messageOf(error) }, `${why}, and nobody can take the lead`);
     }
   }

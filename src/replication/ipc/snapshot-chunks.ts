@@ -1,9 +1,9 @@
-import { alone, receivedError, type SentError, sentError } from '../../base/index.ts';
+import { alone, deserializeError, type SerializedError, serializeError } from '../../base/index.ts';
 
 /** Pieces of a snapshot that cross a line: as many as were asked for, so that none pile up. */
 export type Piece =
   | { readonly kind: 'piece'; readonly stream: number; readonly bytes: Uint8Array }
-  | { readonly kind: 'last-piece'; readonly stream: number; readonly error?: SentError };
+  | { readonly kind: 'last-piece'; readonly stream: number; readonly error?: SerializedError };
 
 export type PieceWish = { readonly kind: 'more' | 'enough'; readonly stream: number };
 
@@ -65,7 +65,7 @@ export class PieceSource {
     } catch (error) {
       if (this.#offer !== offer) return;
       this.#offer = undefined;
-      this.#post({ kind: 'last-piece', stream, error: sentError(error) });
+      this.#post({ kind: 'last-piece', stream, error: serializeError(error) });
     } finally {
       offer.isReading = false;
     }
@@ -110,7 +110,7 @@ export class PieceReader implements AsyncIterableIterator<Uint8Array> {
         return { done: false, value: piece.bytes };
       }
       this.#isOver = true;
-      if (piece.error !== undefined) throw receivedError(piece.error);
+      if (piece.error !== undefined) throw deserializeError(piece.error);
     }
     return { done: true, value: undefined };
   }

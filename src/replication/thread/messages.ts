@@ -1,5 +1,5 @@
 import type { MessagePort } from 'node:worker_threads';
-import type { SentError } from '../../base/index.ts';
+import type { SerializedError } from '../../base/index.ts';
 import type { StoredIdentity } from '../../ca/index.ts';
 import type { Cluster, ClusterId, Node, NodeId } from '../../model/index.ts';
 import type { RemoteManager } from '../../rpc/index.ts';
@@ -57,7 +57,7 @@ export type Level = 'info' | 'warn' | 'error';
 
 export type FromThread =
   | { readonly kind: 'listening' }
-  | { readonly kind: 'not-listening'; readonly error: SentError }
+  | { readonly kind: 'not-listening'; readonly error: SerializedError }
   | {
       readonly kind: 'note';
       readonly level: Level;
@@ -68,5 +68,5 @@ export type FromThread =
   | { readonly kind: 'learn' }
   /** For this manager the node is none. */
   | { readonly kind: 'forbidden'; readonly by: NodeId }
-  | { readonly kind: 'done'; readonly ticket: number; readonly isNeeded?: boolean; readonly error?: SentError }
-  | { readonly kind: 'fatal'; readonly error: SentError };
+  | { readonly kind: 'done'; readonly ticket: number; readonly isNeeded?: boolean; readonly error?: SerializedError }
+  | { readonly kind: 'fatal'; readonly error: SerializedError };

@@ -1,9 +1,10 @@
 import { MessageChannel, type Worker } from 'node:worker_threads';
-import { type Line, receivedError, Unavailable } from '../../base/index.ts';
+import { deserializeError, type Line } from '../../base/index.ts';
 import type { Resealable } from '../../ca/index.ts';
 import type { NodeId } from '../../model/index.ts';
 import { startHelperThread } from '../../os/index.ts';
 import type { Peers } from '../../rpc/index.ts';
+import { walError } from '../../wal/index.ts';
 import type { StoreLine } from '../ipc/messages.ts';
 import type { ManagerLog } from '../runtime.ts';
 import type { Credentials, FromThread, KnownPeers, ThreadStart, ToThread } from './messages.ts';
@@ -109,12 +110,12 @@ export class LogThread implements Resealable, Pick<Peers, 'disconnect' | 'discon
   async #end(): Promise<void> {
     this.#isEnding = true;
     await this.#worker.terminate();
-    for (const { reject } of this.#asked.values()) reject(new Unavailable('log-closed'));
+    for (const { reject } of this.#asked.values()) reject(walError('log-closed'));
     this.#asked.clear();
   }
 
   async #ask(order: Asking): Promise<Done> {
-    if (this.#isEnding) throw new Unavailable('log-closed');
+    if (this.#isEnding) throw walError('log-closed');
     const ticket = ++this.#lastTicket;
     const asked = Promise.withResolvers<Done>();
     this.#asked.set(ticket, asked);
@@ -134,7 +135,7 @@ export class LogThread implements Resealable, Pick<Peers, 'disconnect' | 'discon
         this.#listening.resolve();
         return;
       case 'not-listening':
-        this.#listening.reject(receivedError(message.error));
+        this.#listening.reject(deserializeError(message.error));
         return;
       case 'note':
         log[message.level](message.facts, message.event);
@@ -146,13 +147,13 @@ export class LogThread implements Resealable, Pick<Peers, 'disconnect' | 'discon
         onForbidden(message.by);
         return;
       case 'fatal':
-        onFatal(receivedError(message.error));
+        onFatal(deserializeError(message.error));
         return;
       default: {
         const asked = this.#asked.get(message.ticket);
         this.#asked.delete(message.ticket);
         if (message.error === undefined) asked?.resolve(message);
-        else asked?.reject(receivedError(message.error));
+        else asked?.reject(deserializeError(message.error));
       }
     }
   }

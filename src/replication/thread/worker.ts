@@ -1,9 +1,9 @@
 import { workerData } from 'node:worker_threads';
-import { type Clock, type Instant, type Line, type Random, sentError, Unavailable } from '../../base/index.ts';
+import { type Clock, type Instant, type Line, type Random, serializeError } from '../../base/index.ts';
 import { serverOptions, shownByPeer } from '../../ca/index.ts';
 import type { ClusterId, NodeId } from '../../model/index.ts';
 import { listenTls, type Peers, type ReadShown, type TlsListener } from '../../rpc/index.ts';
-import { openLog, openNodeDisk, type SealedLog } from '../../wal/index.ts';
+import { openLog, openNodeDisk, type SealedLog, walError } from '../../wal/index.ts';
 import { peerTransport } from '../driver/peer-transport.ts';
 import { LogServer } from '../ipc/server.ts';
 import { type ManagerLog, nextTurn } from '../runtime.ts';
@@ -99,7 +99,7 @@ class ThreadBody {
     try {
       this.#listener = await this.#listen();
     } catch (error) {
-      this.#orders.post({ kind: 'not-listening', error: sentError(error) });
+      this.#orders.post({ kind: 'not-listening', error: serializeError(error) });
       return;
     }
     this.#orders.post({ kind: 'listening' });
@@ -112,7 +112,7 @@ class ThreadBody {
       const common = { clock, random, nextTurn, log: this.#notes, epoch, onLaterEpoch: onForbidden };
       this.#server = new LogServer({ ...common, line, id, wal, recovered, transport, isFounder, isSurvivor });
     } catch (error) {
-      line.post({ kind: 'not-opened', error: sentError(error) });
+      line.post({ kind: 'not-opened', error: serializeError(error) });
     }
   }
 
@@ -153,7 +153,7 @@ class ThreadBody {
       olderDataKeys,
       randomBytes: (length) => random.bytes(length),
       timeSync: patience.time,
-      onFatal: (error) => this.#orders.post({ kind: 'fatal', error: sentError(error) }),
+      onFatal: (error) => this.#orders.post({ kind: 'fatal', error: serializeError(error) }),
     });
     const { cutBytes } = opened.recovered;
     if (cutBytes > 0) this.#notes.warn({ bytes: cutBytes }, 'unfinished write at the end of the log was cut');
@@ -199,7 +199,7 @@ class ThreadBody {
       const isNeeded = await this.#carryOut(order);
       this.#orders.post({ kind: 'done', ticket, ...(isNeeded !== undefined && { isNeeded }) });
     } catch (error) {
-      this.#orders.post({ kind: 'done', ticket, error: sentError(error) });
+      this.#orders.post({ kind: 'done', ticket, error: serializeError(error) });
     }
   }
 
@@ -209,7 +209,7 @@ class ThreadBody {
       await this.#listener?.close();
       return undefined;
     }
-    if (this.#wal === undefined) throw new Unavailable('log-closed');
+    if (this.#wal === undefined) throw walError('log-closed');
     if (order.kind === 'needs-older-keys') return await this.#wal.needsOlderKeys();
     await this.#wal.changeKey(order.dataKey);
     return undefined;

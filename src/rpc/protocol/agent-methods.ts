@@ -1,4 +1,4 @@
-import { Refusal } from '../../base/index.ts';
+import { rpcError } from '../errors.ts';
 import { type Codec, nothing, packed } from './codec.ts';
 import {
   decodeAgentMessage,
@@ -34,8 +34,7 @@ function said<Message extends { readonly kind: string }>(
       if (bytes[0] === CLOSED)
         return { closed: Buffer.from(bytes.subarray(1, 1 + 4 * MAX_REASON_CHARACTERS)).toString() };
       const message = decode(bytes);
-      if (kinds !== undefined && !kinds.includes(message.kind))
-        throw new Refusal('message-kind', { kind: message.kind });
+      if (kinds !== undefined && !kinds.includes(message.kind)) throw rpcError('message-kind', { kind: message.kind });
       return message;
     },
   };

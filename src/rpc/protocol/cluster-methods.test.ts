@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { Refusal } from '../../base/index.ts';
+import { RucheError } from '../../base/index.ts';
 import type { NetworkId, NodeId, TaskId } from '../../model/index.ts';
 import { FIRST_CREDIT_BYTES } from '../transport/streams/message-stream.ts';
 import { certificateRenew, clusterMethods, networksKnown, taskLogs } from './cluster-methods.ts';
@@ -63,7 +63,7 @@ describe('what is none is refused with a code', () => {
         try {
           codec.decode(bytes);
         } catch (error) {
-          expect(error).toBeInstanceOf(Refusal);
+          expect(error).toBeInstanceOf(RucheError);
         }
       }
     }

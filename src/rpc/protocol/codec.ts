@@ -1,9 +1,9 @@
 import { Packr } from 'msgpackr';
-import { Refusal } from '../../base/index.ts';
+import { rpcError } from '../errors.ts';
 import { recordOf, type Shape } from './shape.ts';
 import { unpack } from './unpack.ts';
 
-/** How a value travels. `decode` throws `Refusal`s alone, whatever the bytes are. */
+/** How a value travels. `decode` throws `RucheError`s alone, whatever the bytes are. */
 export interface Codec<Value> {
   encode(value: Value): Uint8Array;
   decode(bytes: Uint8Array): Value;
@@ -34,7 +34,8 @@ export function packed<Value extends object>(shape: Shape): Codec<Value> {
     },
     decode: (bytes) => {
       const version = bytes[0];
-      if (version !== FORMAT_VERSION) throw new Refusal('message-version', { version, known: FORMAT_VERSION });
+      if (version !== FORMAT_VERSION)
+        throw rpcError('message-version', { version: version ?? 0, known: FORMAT_VERSION });
       const value = recordOf(unpack(bytes.subarray(1)), 'message');
       shape(value, 'message');
       // The shape has checked it field by field.

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import { Packr, pack } from 'msgpackr';
 import { describe, expect, test } from 'vitest';
-import { Refusal } from '../../base/index.ts';
+import { RucheError } from '../../base/index.ts';
 import type { NetworkId, NodeId, ServiceId, TaskId } from '../../model/index.ts';
 import {
   decodeAgentMessage,
@@ -209,7 +209,7 @@ describe('what does not belong is refused', () => {
     try {
       decodeAgentMessage(bytes);
     } catch (error) {
-      return error instanceof Refusal ? error.code : error;
+      return error instanceof RucheError ? error.code : error;
     }
     return 'accepted';
   };

@@ -1,5 +1,5 @@
 import { Packr } from 'msgpackr';
-import { Refusal } from '../../base/index.ts';
+import { rpcError } from '../errors.ts';
 import type { AgentMessage, ManagerMessage } from './messages.ts';
 import { recordOf, type Shape } from './shape.ts';
 import { agentMessageShapes, managerMessageShapes } from './shapes.ts';
@@ -28,12 +28,12 @@ const limits: Readonly<Record<string, number>> = {
 const options = { useRecords: false, encodeUndefinedAsNil: false, skipValues: [undefined] };
 const packr = new Packr(options);
 
-/** The bytes of a message. `Refusal('message-too-large')` when it must be split. */
+/** The bytes of a message. `message-too-large` when it must be split. */
 export function encodeAgentMessage(message: AgentMessage): Uint8Array {
   return encode(message);
 }
 
-/** Reads and checks a message: `Refusal` with `message-version`, `message-kind`, `message-malformed` or `message-too-large`. */
+/** Reads and checks a message: `RucheError` with `message-version`, `message-kind`, `message-malformed` or `message-too-large`. */
 export function decodeAgentMessage(bytes: Uint8Array): AgentMessage {
   // The shape of the message's kind was checked field by field.
   return decode(bytes, agentMessageShapes) as AgentMessage;
@@ -64,12 +64,12 @@ function encode(message: AgentMessage | ManagerMessage): Uint8Array {
 function decode(bytes: Uint8Array, shapes: Readonly<Record<string, Shape>>): unknown {
   checkSize('received', bytes.byteLength);
   const version = bytes[0];
-  if (version !== FORMAT_VERSION) throw new Refusal('message-version', { version, known: FORMAT_VERSION });
+  if (version !== FORMAT_VERSION) throw rpcError('message-version', { version: version ?? 0, known: FORMAT_VERSION });
   const message = recordOf(unpack(bytes.subarray(1)), 'message');
   const kind = message.kind;
   const shape = typeof kind === 'string' && Object.hasOwn(shapes, kind) ? shapes[kind] : undefined;
   if (shape === undefined)
-    throw new Refusal('message-kind', { kind: typeof kind === 'string' ? kind.slice(0, 40) : typeof kind });
+    throw rpcError('message-kind', { kind: typeof kind === 'string' ? kind.slice(0, 40) : typeof kind });
   checkSize(String(kind), bytes.byteLength);
   shape(message, String(kind));
   return message;
@@ -77,5 +77,5 @@ function decode(bytes: Uint8Array, shapes: Readonly<Record<string, Shape>>): unk
 
 function checkSize(kind: string, sizeBytes: number): void {
   const limitBytes = limits[kind] ?? MAX_MESSAGE_BYTES;
-  if (sizeBytes > limitBytes) throw new Refusal('message-too-large', { kind, sizeBytes, limitBytes });
+  if (sizeBytes > limitBytes) throw rpcError('message-too-large', { kind, sizeBytes, limitBytes });
 }

@@ -1,16 +1,17 @@
 import type { TSchema } from 'typebox';
-import { Refusal } from '../../base/index.ts';
+import type { RucheError } from '../../base/index.ts';
 import { nonconformity, parseTimestamp } from '../../model/index.ts';
+import { rpcError } from '../errors.ts';
 
-/** Checks that `value` has a shape and throws `Refusal('message-malformed')` naming the place where it has not. */
+/** Checks that `value` has a shape and throws `message-malformed` naming the place where it has not. */
 export type Shape = (value: unknown, at: string) => void;
 
 /** Nesting of plain data in a message; specs need about 10. Deeper is an attack on the stack. */
 const MAX_DEPTH = 40;
 
 /** What `Shape`s throw. */
-export function malformed(at: string, problem: string): Refusal {
-  return new Refusal('message-malformed', { at, problem });
+export function malformed(at: string, problem: string): RucheError {
+  return rpcError('message-malformed', { at, problem });
 }
 
 export const text: Shape = (value, at) => {

@@ -1,5 +1,6 @@
 import { Unpackr } from 'msgpackr';
-import { messageOf, Refusal } from '../../base/index.ts';
+import { messageOf } from '../../base/index.ts';
+import { rpcError } from '../errors.ts';
 
 // A few bytes may name the same value many times: whoever walks over it would never come to an end.
 const unpackr = new Unpackr({ useRecords: false, copyBuffers: true, structuredClone: false });
@@ -11,6 +12,6 @@ export function unpack(body: Uint8Array): unknown {
   try {
     return unpackr.unpack(body);
   } catch (cause) {
-    throw new Refusal('message-malformed', { at: 'message', problem: `can't be read: ${messageOf(cause)}`, cause });
+    throw rpcError('message-malformed', { at: 'message', problem: `can't be read: ${messageOf(cause)}`, cause });
   }
 }

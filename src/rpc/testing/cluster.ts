@@ -1,5 +1,6 @@
-import { type Clock, ManualClock, Refusal, SeededRandom } from '../../base/index.ts';
+import { type Clock, ManualClock, SeededRandom } from '../../base/index.ts';
 import type { ClusterId, NodeId, NodeRole } from '../../model/index.ts';
+import { rpcError } from '../errors.ts';
 import type { Schedule } from '../transport/agent/memory-transport.ts';
 import { MemoryNetwork } from '../transport/peers/memory-network.ts';
 import type { Judge, ShownCertificate } from '../transport/peers/network.ts';
@@ -10,7 +11,9 @@ import type { RefusalEvent } from '../transport/peers/rejection-log.ts';
 export function judgeBy(roles: Readonly<Record<string, NodeRole>>): Judge {
   return ({ nodeId, isTrusted, problem }) => {
     if (problem === 'CERT_HAS_EXPIRED' && roles[nodeId] !== undefined) return 'expired';
-    return isTrusted ? (roles[nodeId] ?? 'removed') : new Refusal('certificate-refused', { problem });
+    return isTrusted
+      ? (roles[nodeId] ?? 'removed')
+      : rpcError('certificate-refused', { problem: problem ?? 'untrusted' });
   };
 }
 

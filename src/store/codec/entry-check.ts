@@ -1,8 +1,9 @@
 import { type TSchema, Type } from 'typebox';
 import { Compile, type Validator } from 'typebox/compile';
-import { Refusal } from '../../base/index.ts';
+import type { RucheError } from '../../base/index.ts';
 import { kindNames, kinds, nameOf } from '../../model/index.ts';
 import { type Change, type Entry, type Precondition, usedTables } from '../change.ts';
+import { storeError } from '../errors.ts';
 
 const id = Type.String({ minLength: 1 });
 const anyTable = Type.Enum([...kindNames]);
@@ -70,6 +71,6 @@ function compileAll(schemas: Readonly<Record<string, TSchema>>): ReadonlyMap<str
   return new Map(Object.entries(schemas).map(([name, schema]) => [name, Compile(schema)]));
 }
 
-function inapplicable(problem: string): Refusal {
-  return new Refusal('entry-inapplicable', { problem });
+function inapplicable(problem: string): RucheError {
+  return storeError('entry-inapplicable', { problem });
 }

@@ -1,8 +1,9 @@
-import { assert, type Instant, messageOf, Refusal } from '../../base/index.ts';
+import { assert, type Instant, messageOf, type RucheError } from '../../base/index.ts';
 import { packAssign, unpackAssign } from '../assign.ts';
 import { type Change, type Entry, MAX_CHANGES, type Precondition, sizeOf, type Transaction } from '../change.ts';
-import { packer } from './packer.ts';
+import { storeError } from '../errors.ts';
 import { idOf } from '../tables.ts';
+import { packer } from './packer.ts';
 
 // entry: | u8 format version | u32 epoch | f64 store time, ms | u32 transactions | transaction … |     big-endian
 // transaction: | u32 length | msgpack [preconditions, changes] |     an `assign` in the form that `packAssign` gives it
@@ -22,18 +23,18 @@ export type EntryHeader = Pick<Entry, 'epoch' | 'storeTime'>;
 
 /**
  * One transaction in its encoded form; entries are made of these, so that each is encoded once and its size is known before it is
- * put with others. `Refusal('transaction-too-large')` beyond `MAX_TRANSACTION_BYTES` or `MAX_CHANGES`.
+ * put with others. `transaction-too-large` beyond `MAX_TRANSACTION_BYTES` or `MAX_CHANGES`.
  */
 export function encodeTransaction(transaction: Transaction): Uint8Array {
   const { preconditions, changes } = transaction;
   const size = sizeOf(transaction);
   if (size > MAX_CHANGES) {
-    throw new Refusal('transaction-too-large', { size: `${size} changes`, limit: `${MAX_CHANGES} changes` });
+    throw storeError('transaction-too-large', { size: `${size} changes`, limit: `${MAX_CHANGES} changes` });
   }
   const packed = changes.map((change) => (change.kind === 'assign' ? packAssign(change) : change));
   const body = packer.pack([preconditions, packed]);
   if (body.length > MAX_TRANSACTION_BYTES) {
-    throw new Refusal('transaction-too-large', {
+    throw storeError('transaction-too-large', {
       size: `${body.length} bytes`,
       limit: `${MAX_TRANSACTION_BYTES} bytes`,
     });
@@ -82,7 +83,7 @@ export function encodeEntry(entry: Entry): Uint8Array {
 /** Reads an entry. Throws `entry-version` or `entry-damaged`: the daemon can't go on then. */
 export function decodeEntry(bytes: Uint8Array): Entry {
   const version = bytes[0];
-  if (version !== FORMAT_VERSION) throw new Refusal('entry-version', { version, known: FORMAT_VERSION });
+  if (version !== FORMAT_VERSION) throw storeError('entry-version', { version: version ?? 0, known: FORMAT_VERSION });
   if (bytes.length < HEADER_BYTES) throw damaged('its header is cut');
   const fields = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const count = fields.getUint32(13);
@@ -113,8 +114,8 @@ function decodeTransaction(body: Uint8Array): Transaction {
   return { preconditions: value[0] as Precondition[], changes };
 }
 
-function damaged(problem: string, cause?: unknown): Refusal {
-  return new Refusal('entry-damaged', { problem, ...(cause === undefined ? {} : { cause }) });
+function damaged(problem: string, cause?: unknown): RucheError {
+  return storeError('entry-damaged', { problem, ...(cause === undefined ? {} : { cause }) });
 }
 
 /**

@@ -1,6 +1,7 @@
-import { type Instant, Refusal } from '../../base/index.ts';
+import type { Instant, RucheError } from '../../base/index.ts';
 import { kindNames } from '../../model/index.ts';
 import type { Rows } from '../contents.ts';
+import { storeError } from '../errors.ts';
 import { isTableName, perTable, type TableName, type Tables } from '../tables.ts';
 import { packer } from './packer.ts';
 
@@ -124,7 +125,8 @@ function headerChunk({ index, storeTime }: HeldState): Uint8Array {
 
 function readHeader(chunk: Uint8Array): SnapshotHeader {
   const version = chunk[0];
-  if (version !== FORMAT_VERSION) throw new Refusal('snapshot-version', { version, known: FORMAT_VERSION });
+  if (version !== FORMAT_VERSION)
+    throw storeError('snapshot-version', { version: version ?? 0, known: FORMAT_VERSION });
   const { index, storeTime } = recordOf(chunk.subarray(1));
   if (typeof index !== 'number' || typeof storeTime !== 'number') throw damaged('its header names no index');
   return { index, storeTime };
@@ -142,6 +144,6 @@ function recordOf(chunk: Uint8Array): Readonly<Record<string, unknown>> {
   return value as Record<string, unknown>;
 }
 
-function damaged(problem: string, cause?: unknown): Refusal {
-  return new Refusal('snapshot-damaged', { problem, ...(cause === undefined ? {} : { cause }) });
+function damaged(problem: string, cause?: unknown): RucheError {
+  return storeError('snapshot-damaged', { problem, ...(cause === undefined ? {} : { cause }) });
 }

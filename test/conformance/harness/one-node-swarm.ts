@@ -1,6 +1,12 @@
-import type { ManagerPort, ResolvedInit, ResolvedJoin, SwarmControl, SwarmMembership } from '../../../src/api/index.ts';
-import type { Cancel, Clock, Random } from '../../../src/base/index.ts';
-import { Refusal } from '../../../src/base/index.ts';
+import {
+  apiError,
+  type ManagerPort,
+  type ResolvedInit,
+  type ResolvedJoin,
+  type SwarmControl,
+  type SwarmMembership,
+} from '../../../src/api/index.ts';
+import { baseError, type Cancel, type Clock, type Random } from '../../../src/base/index.ts';
 import { changeUnlockKey, ownRoot, parseJoinToken } from '../../../src/ca/index.ts';
 import { ingressNetwork } from '../../../src/manager/bootstrap.ts';
 import type { Cluster, ClusterId, NetworkId, Node, NodeId, NodeRole, SwarmSpec } from '../../../src/model/index.ts';
@@ -66,7 +72,7 @@ export class OneNodeSwarm implements SwarmControl {
 
   /** It is the only manager already. */
   async forceNewCluster(): Promise<NodeId> {
-    if (this.#membership.kind !== 'active') throw new Refusal('not-a-manager');
+    if (this.#membership.kind !== 'active') throw apiError('not-a-manager');
     return this.#membership.nodeId;
   }
 
@@ -76,7 +82,7 @@ export class OneNodeSwarm implements SwarmControl {
 
   async join(join: ResolvedJoin): Promise<void> {
     parseJoinToken(join.request.JoinToken ?? '');
-    throw new Refusal('not-built-yet', { what: 'joining a swarm' });
+    throw baseError('not-built-yet', { what: 'joining a swarm' });
   }
 
   async leave(): Promise<void> {
@@ -96,7 +102,7 @@ export class OneNodeSwarm implements SwarmControl {
   }
 
   async unlock(): Promise<void> {
-    throw new Refusal('swarm-not-locked');
+    throw apiError('swarm-not-locked');
   }
 
   newJoinToken(_role: NodeRole): string {

@@ -13,10 +13,10 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { Unavailable } from '../../../src/base/index.ts';
 import { runCommand } from '../../../src/engine/embedded/host/command.ts';
 import type { ResolvedMount } from '../../../src/engine/embedded/volumes/resolved-mount.ts';
 import { Volumes } from '../../../src/engine/embedded/volumes/volumes.ts';
+import { embeddedError } from '../../../src/engine/index.ts';
 import type { ContainerId } from '../../../src/model/index.ts';
 import { importBusybox } from '../../support/busybox.ts';
 import { succeed, until } from '../../support/command.ts';
@@ -259,7 +259,7 @@ describe('volumes with a device', () => {
     const mount = { kind: 'volume', volumeName: 'far', target: '/far' } as ResolvedMount;
     await before.begin({ id: '1'.repeat(64) as ContainerId, mounts: [mount] });
     try {
-      const late = new Unavailable('engine-tool-failed', { tool: 'mount', why: 'it did not end in time' });
+      const late = embeddedError('engine-tool-failed', { tool: 'mount', why: 'it did not end in time' });
       const after = open(() => Promise.reject(late));
       await after.load();
       await after.recover([]);

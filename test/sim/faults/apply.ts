@@ -1,4 +1,5 @@
-import { Refusal, Unavailable, unreachable } from '../../../src/base/index.ts';
+import { unreachable } from '../../../src/base/index.ts';
+import { engineError } from '../../../src/engine/index.ts';
 import type { Fault } from '../plan/fault.ts';
 import { happens, type Micros, ms, type Process, streamOf } from '../virtual/index.ts';
 import { hardwareOf } from '../world/hardware.ts';
@@ -214,7 +215,7 @@ function losePower(world: World, host: Host): (() => void) | undefined {
 function failNext({ engine }: Host, fault: Extract<Fault, { kind: 'engineFails' }>): void {
   const text = `simulated failure of ${fault.operation}`;
   for (let count = 0; count < fault.count; count++) {
-    const error = fault.isOutage ? new Unavailable('simulated-outage') : new Refusal('simulated-refusal', { text });
+    const error = fault.isOutage ? engineError('simulated-outage') : engineError('simulated-refusal', { text });
     engine.failNext(fault.operation, error);
   }
 }

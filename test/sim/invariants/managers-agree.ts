@@ -1,4 +1,4 @@
-import { Refusal } from '../../../src/base/index.ts';
+import { RucheError } from '../../../src/base/index.ts';
 import { equalCanonical, kindNames } from '../../../src/model/index.ts';
 import { idOf, type View } from '../../../src/store/index.ts';
 import { type Micros, ms } from '../virtual/index.ts';
@@ -99,7 +99,7 @@ export const readsAreCurrent: Invariant = {
             check(world, host.name, manager.view());
           },
           (error: unknown) => {
-            if (!(error instanceof Refusal)) throw error;
+            if (!(error instanceof RucheError)) throw error;
             world.count(`branch read refused: ${error.code}`);
           },
         );

@@ -1,4 +1,4 @@
-import { type ErrorCode, type Instant, type Random, Refusal } from '../../../src/base/index.ts';
+import { type ErrorCode, type Instant, type Random, RucheError } from '../../../src/base/index.ts';
 import type { Manager } from '../../../src/manager/index.ts';
 import type { Transaction, View } from '../../../src/store/index.ts';
 import type { Request } from '../plan/request.ts';
@@ -88,7 +88,7 @@ export class Client {
       }
       return 'changed meanwhile';
     } catch (error) {
-      if (!(error instanceof Refusal)) throw error;
+      if (!(error instanceof RucheError)) throw error;
       if (isUnclear(error.code)) return error.code;
       if (after !== '') ledger.refuse(key, after, before);
       return error.code;

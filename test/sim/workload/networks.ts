@@ -1,5 +1,6 @@
-import { type Instant, type Random, Refusal } from '../../../src/base/index.ts';
-import { networkRemoval } from '../../../src/control/index.ts';
+import { apiError } from '../../../src/api/index.ts';
+import type { Instant, Random } from '../../../src/base/index.ts';
+import { controlError, networkRemoval } from '../../../src/control/index.ts';
 import {
   acceptNetworkSpec,
   isPredefinedNetwork,
@@ -73,10 +74,10 @@ export function networkTransaction(
 ): Transaction {
   const [network] = view.byName('network', request.network);
   if (request.kind === 'removeNetwork') {
-    if (network === undefined) throw new Refusal('object-not-found', { object: 'network', id: request.network });
+    if (network === undefined) throw controlError('object-not-found', { object: 'network', id: request.network });
     return networkRemoval(view, network, now);
   }
-  if (network !== undefined) throw new Refusal('network-name-taken', { name: request.network });
+  if (network !== undefined) throw apiError('network-name-taken', { name: request.network });
   const { network: Name, subnet: Subnet, six } = request;
   const sent = { Name, Labels: { [REQUEST_LABEL]: String(number) }, ...(six && { EnableIPv6: true }) };
   const Spec = acceptNetworkSpec({ ...sent, ...(Subnet !== undefined && fixed(Subnet)) });
@@ -109,7 +110,7 @@ export function withNetworkIds(view: View, spec: ServiceSpec): ServiceSpec {
   const Networks = networks.map(({ Target = '', ...rest }) => {
     const found = view.get('network', Target) ?? view.byName('network', Target)[0];
     if (found === undefined && !isPredefinedNetwork(Target))
-      throw new Refusal('service-network-not-found', { name: Target });
+      throw apiError('service-network-not-found', { name: Target });
     return { ...rest, Target: found?.ID ?? Target };
   });
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, Networks } };

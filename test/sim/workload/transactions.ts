@@ -1,5 +1,6 @@
-import { type Instant, type Random, Refusal } from '../../../src/base/index.ts';
-import { demotion, nodeRemoval, restOf } from '../../../src/control/index.ts';
+import { apiError } from '../../../src/api/index.ts';
+import type { Instant, Random } from '../../../src/base/index.ts';
+import { controlError, demotion, nodeRemoval, restOf } from '../../../src/control/index.ts';
 import {
   isJob,
   type Node,
@@ -17,7 +18,7 @@ import { DISK_LABEL } from './placement.ts';
 import { missingSecrets } from './secrets.ts';
 import { specOf, wishOf } from './service-spec.ts';
 
-/** What the API makes of a request on the present state. Throws a `Refusal` where it would answer with one. */
+/** What the API makes of a request on the present state. Throws a `RucheError` where it would answer with one. */
 export function transactionOf(
   view: View,
   request: Request,
@@ -90,19 +91,19 @@ function changeNode(view: View, name: string, change: (spec: Node['Spec']) => Pa
 
 export function serviceNamed(view: View, name: string): Service {
   const [service] = view.byName('service', name);
-  if (service === undefined) throw new Refusal('object-not-found', { object: 'service', id: name });
+  if (service === undefined) throw controlError('object-not-found', { object: 'service', id: name });
   return service;
 }
 
 function nodeNamed(view: View, name: string): Node {
   const [node] = view.byName('node', name);
-  if (node === undefined) throw new Refusal('object-not-found', { object: 'node', id: name });
+  if (node === undefined) throw controlError('object-not-found', { object: 'node', id: name });
   return node;
 }
 
 function create(view: View, Spec: ServiceSpec, random: Random): Transaction {
   const Name = Spec.Name ?? '';
-  if (view.byName('service', Name).length > 0) throw new Refusal('service-name-taken', { name: Name });
+  if (view.byName('service', Name).length > 0) throw apiError('service-name-taken', { name: Name });
   // A new id is of the kind that it is made for.
   const id = newId(random) as ServiceId;
   const at = timestamp(view.storeTime);
@@ -146,7 +147,7 @@ function replace(view: View, service: Service, sent: ServiceSpec): Transaction {
 }
 
 function rollBack(view: View, service: Service): Transaction {
-  if (service.PreviousSpec === undefined) throw new Refusal('service-no-previous-spec', { id: service.ID });
+  if (service.PreviousSpec === undefined) throw apiError('service-no-previous-spec', { id: service.ID });
   const { Rollout: _rollout, ...internal } = service.Internal;
   const object: Service = {
     ...service,

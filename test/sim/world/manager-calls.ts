@@ -1,7 +1,7 @@
-import { type Random, Unavailable } from '../../../src/base/index.ts';
+import type { Random } from '../../../src/base/index.ts';
 import type { AskManager, Manager } from '../../../src/manager/index.ts';
 import type { NodeId } from '../../../src/model/index.ts';
-import { networksKnown } from '../../../src/rpc/index.ts';
+import { networksKnown, rpcError } from '../../../src/rpc/index.ts';
 import type { Timeline } from '../virtual/index.ts';
 import { Channel, type Item } from './channel.ts';
 import type { Endpoint } from './network.ts';
@@ -32,9 +32,7 @@ export class ManagerCalls {
       new Promise((resolve, reject) => {
         const to = this.#managers.get(other);
         if (to?.process.isAlive !== true) {
-          own.process
-            .turn()
-            .then(() => reject(new Unavailable('peer-unreachable', { reason: 'nobody listens there' })));
+          own.process.turn().then(() => reject(rpcError('peer-unreachable', { reason: 'nobody listens there' })));
           return;
         }
         const { request, answer } = networksKnown;

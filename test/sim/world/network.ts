@@ -1,4 +1,4 @@
-import { type Random, Refusal, Unavailable } from '../../../src/base/index.ts';
+import { type Random, RucheError } from '../../../src/base/index.ts';
 import {
   type AgentMessage,
   decodeAgentMessage,
@@ -7,6 +7,7 @@ import {
   encodeManagerMessage,
   type ManagerConnection,
   type ManagerMessage,
+  rpcError,
   type Transport,
 } from '../../../src/rpc/index.ts';
 import type { Process, Timeline } from '../virtual/index.ts';
@@ -99,7 +100,7 @@ export class Network {
       const listener = this.#listeners.get(address);
       if (signal.aborted || !agent.process.isAlive) return;
       if (listener === undefined || !listener.process.isAlive) {
-        agent.process.post(() => reject(new Unavailable('connection-refused', { address })));
+        agent.process.post(() => reject(rpcError('connection-refused', { address })));
         return;
       }
       listener.process.post(() => {
@@ -107,7 +108,7 @@ export class Network {
         try {
           listener.accept(wire.manager, agent.link);
         } catch (cause) {
-          const error = cause instanceof Refusal ? cause : new Unavailable('connection-refused', { address, cause });
+          const error = cause instanceof RucheError ? cause : rpcError('connection-refused', { address, cause });
           agent.process.post(() => reject(error));
           return;
         }

@@ -1,4 +1,4 @@
-import { AssertionFailed, type Cancel, messageOf, type Random, Refusal } from '../../../src/base/index.ts';
+import { AssertionFailed, type Cancel, messageOf, type Random, RucheError } from '../../../src/base/index.ts';
 import type { Manager } from '../../../src/manager/index.ts';
 import { type NodeId, type NodeRole, newId } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
@@ -359,7 +359,7 @@ export class World {
   }
 
   #notStarted(host: Host, daemon: Daemon, error: unknown): void {
-    const isOutage = error instanceof Refusal && (error.code === 'log-disk-full' || error.code === 'log-failed');
+    const isOutage = error instanceof RucheError && (error.code === 'log-disk-full' || error.code === 'log-failed');
     if (isOutage) this.#end(host, daemon, messageOf(error));
     else this.fail('daemon-starts', `${host.name}: ${messageOf(error)}`);
   }

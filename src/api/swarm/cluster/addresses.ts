@@ -1,5 +1,5 @@
 import { isIP, isIPv4 } from 'node:net';
-import { Refusal } from '../../../base/index.ts';
+import { apiError } from '../../errors.ts';
 import type { HostPort, Place, SwarmControl } from '../../ports.ts';
 
 /** Where managers listen unless told otherwise. */
@@ -24,7 +24,7 @@ export interface ResolvedAddresses {
 
 /** Checks that ListenAddr is there at all: Docker does so before anything else. */
 export function requireListenAddress(request: AddressRequest): void {
-  if ((request.ListenAddr ?? '') === '') throw new Refusal('listen-address-empty');
+  if ((request.ListenAddr ?? '') === '') throw apiError('listen-address-empty');
 }
 
 /**
@@ -65,10 +65,10 @@ function textOf({ host, port }: HostPort): string {
 function resolveListen(text: string, interfaces: Interfaces): HostPort {
   const { host, port } = splitHostPort(text);
   const address = host === '' ? '0.0.0.0' : addressOf(host, interfaces);
-  if (address === undefined) throw new Refusal('listen-address-bad');
+  if (address === undefined) throw apiError('listen-address-bad');
   if (port === undefined) return { host: address, port: DEFAULT_LISTEN_PORT };
-  if (!/^[0-9]+$/.test(port)) throw new Refusal('listen-address-bad');
-  if (Number(port) > 65535) throw new Refusal('listen-port-bad', { port });
+  if (!/^[0-9]+$/.test(port)) throw apiError('listen-address-bad');
+  if (Number(port) > 65535) throw apiError('listen-port-bad', { port });
   return { host: address, port: Number(port) || DEFAULT_LISTEN_PORT };
 }
 
@@ -84,17 +84,17 @@ function resolveAdvertise(
   }
   const { host, port } = splitHostPort(text);
   const address = addressOf(host, interfaces);
-  if (address === undefined || isUnspecified(address)) throw new Refusal('advertise-address-bad');
+  if (address === undefined || isUnspecified(address)) throw apiError('advertise-address-bad');
   if (port === undefined) return { host: address, port: listen.port };
   // Docker stores a port that nobody can reach; refused here, since no other manager could ever connect.
-  if (!/^[0-9]+$/.test(port) || Number(port) < 1 || Number(port) > 65535) throw new Refusal('advertise-address-bad');
+  if (!/^[0-9]+$/.test(port) || Number(port) < 1 || Number(port) > 65535) throw apiError('advertise-address-bad');
   return { host: address, port: Number(port) };
 }
 
 function resolveDataPath(text: string, interfaces: Interfaces): string | undefined {
   if (text === '') return undefined;
   const address = addressOf(text, interfaces);
-  if (address === undefined || isUnspecified(address)) throw new Refusal('data-path-address-bad');
+  if (address === undefined || isUnspecified(address)) throw apiError('data-path-address-bad');
   return address;
 }
 
@@ -130,13 +130,13 @@ function systemAddress(interfaces: Interfaces): string {
   );
   const v4 = outer.filter((one) => isIPv4(one.address));
   const [first, second] = v4.length > 0 ? v4 : outer;
-  if (first === undefined) throw new Refusal('advertise-address-none');
+  if (first === undefined) throw apiError('advertise-address-none');
   if (second === undefined) return first.address;
   if (first.name === second.name) {
     const where = `interface ${first.name}`;
-    throw new Refusal('advertise-address-ambiguous', { where, first: first.address, second: second.address });
+    throw apiError('advertise-address-ambiguous', { where, first: first.address, second: second.address });
   }
-  throw new Refusal('advertise-address-ambiguous', {
+  throw apiError('advertise-address-ambiguous', {
     where: 'different interfaces',
     first: `${first.address} on ${first.name}`,
     second: `${second.address} on ${second.name}`,

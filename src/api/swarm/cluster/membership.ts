@@ -1,16 +1,16 @@
-import { Refusal } from '../../../base/index.ts';
 import {
   type SwarmInitRequest,
   type SwarmJoinRequest,
   swarmInitRequestSchema,
   swarmJoinRequestSchema,
 } from '../../../model/index.ts';
+import { apiError } from '../../errors.ts';
 import { readDocument } from '../../http/body.ts';
-import { type Answer, empty, json } from '../../http/response.ts';
 import { type Exchange, MAX_SPEC_BYTES } from '../../http/exchange.ts';
 import { flag } from '../../http/query.ts';
-import { managerOf } from '../manager-access.ts';
+import { type Answer, empty, json } from '../../http/response.ts';
 import type { ApiPorts } from '../../ports.ts';
+import { managerOf } from '../manager-access.ts';
 import { requireListenAddress, resolveAddresses, stayingAt } from './addresses.ts';
 import { acceptInit, availabilityOf } from './spec.ts';
 
@@ -22,13 +22,13 @@ export async function initSwarm(ports: ApiPorts, exchange: Exchange): Promise<An
   const isForced = sent.ForceNewCluster === true && kind !== 'inactive';
   if (isForced) managerOf(ports.swarm);
   // While it becomes a member or leaves, what it is busy with is the answer.
-  else if (kind !== 'inactive' && kind !== 'pending') throw new Refusal('already-in-swarm');
+  else if (kind !== 'inactive' && kind !== 'pending') throw apiError('already-in-swarm');
   requireListenAddress(sent);
   const request = acceptInit(sent, exchange.apiMinor);
   const interfaces = ports.swarm.interfaces();
   const asked = isForced && kind === 'active' ? stayingAt(request, membership.place, interfaces) : request;
   const addresses = resolveAddresses(asked, interfaces, true);
-  if (addresses.advertise === undefined) throw new Refusal('advertise-address-none');
+  if (addresses.advertise === undefined) throw apiError('advertise-address-none');
   const authority = sent.Spec?.CAConfig;
   const init = { request, ...addresses, advertise: addresses.advertise, ...(authority && { authority }) };
   const { swarm } = ports;
@@ -39,9 +39,9 @@ export async function initSwarm(ports: ApiPorts, exchange: Exchange): Promise<An
 export async function joinSwarm(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
   const sent: SwarmJoinRequest = await readDocument(exchange, swarmJoinRequestSchema, MAX_SPEC_BYTES);
   const isMember = ports.swarm.membership().kind !== 'inactive';
-  if (isMember && !ports.swarm.hasLostManagers(sent.JoinToken ?? '')) throw new Refusal('already-in-swarm');
+  if (isMember && !ports.swarm.hasLostManagers(sent.JoinToken ?? '')) throw apiError('already-in-swarm');
   requireListenAddress(sent);
-  if ((sent.RemoteAddrs ?? []).length === 0) throw new Refusal('remote-address-missing');
+  if ((sent.RemoteAddrs ?? []).length === 0) throw apiError('remote-address-missing');
   const addresses = resolveAddresses(sent, ports.swarm.interfaces(), false);
   const request = { ...sent, Availability: availabilityOf(sent.Availability) };
   await ports.swarm.join({ request, ...addresses }, exchange.signal);
@@ -50,7 +50,7 @@ export async function joinSwarm(ports: ApiPorts, exchange: Exchange): Promise<An
 
 /** `POST /swarm/leave`. A manager leaves only by force: its cluster's state may go with it. */
 export async function leaveSwarm(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
-  if (ports.swarm.membership().kind === 'inactive') throw new Refusal('not-in-swarm');
+  if (ports.swarm.membership().kind === 'inactive') throw apiError('not-in-swarm');
   if (!flag(exchange.query, 'force') && !isDemoted(ports)) refuseManager(ports);
   await ports.swarm.leave(exchange.signal);
   return empty();
@@ -67,17 +67,17 @@ function refuseManager(ports: ApiPorts): void {
   const view = ports.swarm.manager()?.view();
   if (view === undefined) {
     const membership = ports.swarm.membership();
-    if (membership.kind === 'locked') throw new Refusal('leave-locked');
+    if (membership.kind === 'locked') throw apiError('leave-locked');
     // One that is starting, can't start or is cut off counts for the others all the same, and may have the only state there is.
-    if ('isManager' in membership && membership.isManager === true) throw new Refusal('leave-manager');
+    if ('isManager' in membership && membership.isManager === true) throw apiError('leave-manager');
     return;
   }
   const managers = [...view.list('node')].filter((node) => node.ManagerStatus !== undefined);
   const reachable = managers.filter((node) => node.ManagerStatus?.Reachability === 'reachable').length;
-  if (managers.length <= 1) throw new Refusal('leave-last-manager');
+  if (managers.length <= 1) throw apiError('leave-last-manager');
   const left = reachable - 1;
   if (left < Math.floor(managers.length / 2) + 1) {
-    throw new Refusal('leave-loses-quorum', { left, total: managers.length });
+    throw apiError('leave-loses-quorum', { left, total: managers.length });
   }
-  throw new Refusal('leave-manager');
+  throw apiError('leave-manager');
 }

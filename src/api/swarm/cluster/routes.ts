@@ -1,14 +1,14 @@
-import { Refusal, Unavailable } from '../../../base/index.ts';
 import type { Cluster, SwarmSpec, SwarmUnlockRequest } from '../../../model/index.ts';
 import { acceptSwarmSpec, swarmSpecSchema, swarmUnlockRequestSchema } from '../../../model/index.ts';
-import type { Transaction, View } from '../../../store/index.ts';
+import { storeError, type Transaction, type View } from '../../../store/index.ts';
+import { apiError } from '../../errors.ts';
 import { readDocument } from '../../http/body.ts';
-import { type Answer, empty, json } from '../../http/response.ts';
 import { type Exchange, MAX_SPEC_BYTES } from '../../http/exchange.ts';
 import { plainStrictFlag, versionOf } from '../../http/query.ts';
+import { type Answer, empty, json } from '../../http/response.ts';
 import type { Route } from '../../http/router.ts';
-import { commit, freshView, managerOf } from '../manager-access.ts';
 import type { ApiPorts, SwarmControl } from '../../ports.ts';
+import { commit, freshView, managerOf } from '../manager-access.ts';
 import { showSwarm } from '../representation.ts';
 import { initSwarm, joinSwarm, leaveSwarm } from './membership.ts';
 
@@ -39,13 +39,13 @@ async function updateSwarm(ports: ApiPorts, exchange: Exchange): Promise<Answer>
   };
   const before = clusterOf(await freshView(ports.swarm, exchange.signal));
   const Spec = acceptSwarmSpec(sent, exchange.apiMinor);
-  if (version !== before.Version.Index) throw new Refusal('update-out-of-sequence');
+  if (version !== before.Version.Index) throw apiError('update-out-of-sequence');
   const rooted = await ports.swarm.changeRoot(before, sent.CAConfig);
   await commit(ports.swarm, exchange.signal, 'the swarm', (view) => {
     const cluster = clusterOf(view);
     const isSame = cluster.Internal.Revision === before.Internal.Revision;
     // A rotation that went on meanwhile, by the leader's own hand: a new root would be signed by one that is gone.
-    if (!isSame && rooted !== before) throw new Unavailable('changed-meanwhile', { object: 'the swarm' });
+    if (!isSame && rooted !== before) throw storeError('changed-meanwhile', { object: 'the swarm' });
     const changed = { ...(isSame ? rooted : cluster), Spec };
     const locked = ports.swarm.changeUnlockKey(changed, rotation.unlockKey);
     return clusterUpdate(locked, version, freshTokens(ports.swarm, rotation));
@@ -58,7 +58,7 @@ function clusterUpdate(
   version: number,
   tokens: Partial<Pick<Cluster['Internal'], 'WorkerJoinToken' | 'ManagerJoinToken'>>,
 ): Transaction {
-  if (version !== cluster.Version.Index) throw new Refusal('update-out-of-sequence');
+  if (version !== cluster.Version.Index) throw apiError('update-out-of-sequence');
   const object = { ...cluster, Internal: { ...cluster.Internal, ...tokens } };
   return {
     preconditions: [
@@ -86,7 +86,7 @@ async function unlock(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
   const sent: SwarmUnlockRequest = await readDocument(exchange, swarmUnlockRequestSchema, MAX_SPEC_BYTES);
   if (ports.swarm.membership().kind !== 'locked') {
     managerOf(ports.swarm);
-    throw new Refusal('swarm-not-locked');
+    throw apiError('swarm-not-locked');
   }
   await ports.swarm.unlock(sent.UnlockKey ?? '', exchange.signal);
   return empty();
@@ -94,6 +94,6 @@ async function unlock(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
 
 function clusterOf(view: View): Cluster {
   const cluster = view.cluster();
-  if (cluster === undefined) throw new Refusal('manager-not-ready');
+  if (cluster === undefined) throw apiError('manager-not-ready');
   return cluster;
 }

@@ -1,5 +1,4 @@
-import { Refusal } from '../../../base/index.ts';
-import { checkInitRequest, initialSwarmSpec, type SwarmInitRequest } from '../../../model/index.ts';
+import { checkInitRequest, initialSwarmSpec, modelError, type SwarmInitRequest } from '../../../model/index.ts';
 
 /** A checked request to init, its settings laid over the defaults. */
 export function acceptInit(sent: SwarmInitRequest, apiMinor: number): SwarmInitRequest {
@@ -13,6 +12,6 @@ export function availabilityOf(given: string | undefined): 'active' | 'pause' | 
   const value = given ?? '';
   if (value === '') return 'active';
   const known = (['active', 'pause', 'drain'] as const).find((word) => word === value.toLowerCase());
-  if (known === undefined) throw new Refusal('init-availability', { value });
+  if (known === undefined) throw modelError('init-availability', { value });
   return known;
 }

@@ -1,5 +1,4 @@
-import type { Cancel } from '../../../base/index.ts';
-import { Unavailable } from '../../../base/index.ts';
+import { baseError, type Cancel } from '../../../base/index.ts';
 import type { ApiEvent, ApiPorts } from '../../ports.ts';
 import { eventsOfCommit } from './swarm-events.ts';
 
@@ -63,7 +62,7 @@ export class EventJournal {
           if (until !== undefined && BigInt(event.timeNano) > until) continue;
           if (matches(event)) yield event;
         }
-        if (reader.isOverrun) throw new Unavailable('queue-full', { what: 'events', limit: MAX_QUEUED_EVENTS });
+        if (reader.isOverrun) throw baseError('queue-full', { what: 'events', limit: MAX_QUEUED_EVENTS });
         if (isLast) return;
         isLast = untilMs !== undefined && this.#clock.now() >= untilMs;
         // What another manager has acknowledged may still be on its way here. Without a leader the engine's events are all that there is.

@@ -1,4 +1,4 @@
-import { Refusal } from '../../../base/index.ts';
+import { apiError } from '../../errors.ts';
 
 /** Docker's words for a time in a query: Unix seconds with up to nine decimals, as nanoseconds. Undefined for what is none. */
 export function parseUnixNanos(text: string): bigint | undefined {
@@ -12,7 +12,7 @@ export function eventWindow(query: URLSearchParams): { readonly since?: bigint; 
   const since = eventTime(query.get('since') ?? '');
   const until = eventTime(query.get('until') ?? '');
   if (since !== undefined && until !== undefined && since > until) {
-    throw new Refusal('events-since-after-until', { since: query.get('since'), until: query.get('until') });
+    throw apiError('events-since-after-until', { since: query.get('since') ?? '', until: query.get('until') ?? '' });
   }
   return { ...(since !== undefined && { since }), ...(until !== undefined && { until }) };
 }
@@ -20,6 +20,6 @@ export function eventWindow(query: URLSearchParams): { readonly since?: bigint; 
 function eventTime(value: string): bigint | undefined {
   if (value === '') return undefined;
   const parsed = parseUnixNanos(value);
-  if (parsed === undefined) throw new Refusal('events-bad-time', { value });
+  if (parsed === undefined) throw apiError('events-bad-time', { value });
   return parsed;
 }

@@ -1,6 +1,7 @@
-import { type Instant, Unavailable } from '../../../base/index.ts';
+import type { Instant } from '../../../base/index.ts';
 import type { ContainerLogRecord } from '../../../engine/index.ts';
 import { NODE_ID_LABEL, SERVICE_ID_LABEL, TASK_ID_LABEL, type Task, timestamp } from '../../../model/index.ts';
+import { apiError } from '../../errors.ts';
 import { frame } from '../../http/raw-stream.ts';
 import type { LogRequest } from './log-options.ts';
 import type { TaskLogItem } from './task-streams.ts';
@@ -24,7 +25,7 @@ export async function* logFrames(
 }
 
 const incomplete = (reasons: readonly string[]): string =>
-  new Unavailable('logs-incomplete', { reasons: reasons.join(', ') }).message;
+  apiError('logs-incomplete', { reasons: reasons.join(', ') }).message;
 
 /** As a line of the task itself, which the CLI shows among those of the others. */
 function failureOf(failure: string, now: Instant): ContainerLogRecord {

@@ -1,7 +1,7 @@
-import { Refusal } from '../../../base/index.ts';
 import type { ContainerLogOptions } from '../../../engine/index.ts';
-import { parseUnixNanos } from '../events/times.ts';
+import { apiError } from '../../errors.ts';
 import { flag } from '../../http/query.ts';
+import { parseUnixNanos } from '../events/times.ts';
 
 /** What a client asks of logs: which records, and what stands before each line. */
 export interface LogRequest {
@@ -14,9 +14,9 @@ export interface LogRequest {
 export function parseLogRequest(query: URLSearchParams): LogRequest {
   const stdout = flag(query, 'stdout');
   const stderr = flag(query, 'stderr');
-  if (!stdout && !stderr) throw new Refusal('logs-no-stream');
+  if (!stdout && !stderr) throw apiError('logs-no-stream');
   const since = query.get('since') ?? '';
-  if (since !== '' && parseUnixNanos(since) === undefined) throw new Refusal('logs-bad-since', { value: since });
+  if (since !== '' && parseUnixNanos(since) === undefined) throw apiError('logs-bad-since', { value: since });
   const tail = parseTail(query.get('tail') ?? '');
   return {
     options: {
@@ -33,8 +33,8 @@ export function parseLogRequest(query: URLSearchParams): LogRequest {
 
 function parseTail(text: string): number | undefined {
   if (text === '' || text === 'all') return undefined;
-  if (!/^[+-]?[0-9]+$/.test(text)) throw new Refusal('logs-bad-tail');
+  if (!/^[+-]?[0-9]+$/.test(text)) throw apiError('logs-bad-tail');
   const tail = Number(text);
-  if (tail < 0) throw new Refusal('logs-negative-tail');
+  if (tail < 0) throw apiError('logs-negative-tail');
   return tail;
 }

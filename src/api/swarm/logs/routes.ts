@@ -1,17 +1,17 @@
-import { Refusal } from '../../../base/index.ts';
 import { compareStates, compareTimestamps, type Task, type TaskTemplate } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import type { Answer } from '../../http/response.ts';
+import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { streamContentType } from '../../http/raw-stream.ts';
+import type { Answer } from '../../http/response.ts';
 import type { Route } from '../../http/router.ts';
+import type { ApiPorts } from '../../ports.ts';
+import { findObject } from '../lookup.ts';
+import { managerOf } from '../manager-access.ts';
 import { logFrames } from './log-frames.ts';
 import { type LogRequest, parseLogRequest } from './log-options.ts';
 import { mergedByTime } from './merge.ts';
 import { type OpenTaskLog, type TaskLogItem, TaskStreams } from './task-streams.ts';
-import { findObject } from '../lookup.ts';
-import { managerOf } from '../manager-access.ts';
-import type { ApiPorts } from '../../ports.ts';
 
 /** Logs of a service's tasks and of one task, framed as Docker frames them. */
 export function logRoutes(ports: ApiPorts): readonly Route[] {
@@ -139,7 +139,7 @@ function byAge(a: Task, b: Task): number {
 /** Whether the tasks write to a terminal, whose output has no frames. Some with and some without can't share one answer. */
 function hasTerminal(view: View, tasks: readonly Task[], fallback: boolean): boolean {
   const kinds = new Set(tasks.map((task) => terminalOf(view.template(task.ServiceID, task.Internal.SpecVersion))));
-  if (kinds.size > 1) throw new Refusal('logs-mixed-terminal');
+  if (kinds.size > 1) throw apiError('logs-mixed-terminal');
   return kinds.values().next().value ?? fallback;
 }
 

@@ -1,4 +1,4 @@
-import { type Random, Refusal } from '../../../base/index.ts';
+import type { Random } from '../../../base/index.ts';
 import { blockOver, nodeBlocks } from '../../../control/index.ts';
 import {
   acceptNetworkSpec,
@@ -6,6 +6,7 @@ import {
   chosenVxlanIds,
   formatPrefix,
   isClusterWide,
+  modelError,
   type Network,
   type NetworkId,
   type NetworkSpec,
@@ -17,11 +18,12 @@ import {
   timestamp,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
+import { apiError } from '../../errors.ts';
 import { readDocument } from '../../http/body.ts';
-import { type Answer, json } from '../../http/response.ts';
 import { type Exchange, MAX_SPEC_BYTES } from '../../http/exchange.ts';
-import { commit, managerOf } from '../manager-access.ts';
+import { type Answer, json } from '../../http/response.ts';
 import type { ApiPorts, SwarmControl } from '../../ports.ts';
+import { commit, managerOf } from '../manager-access.ts';
 import { whenAllocated } from './allocated.ts';
 import { ingressNetwork } from './find.ts';
 import { askLocal, findLocal } from './local.ts';
@@ -33,7 +35,7 @@ const machineNetworks = new Set(['bridge', 'host', 'none', 'docker_gwbridge']);
 /** `POST /networks/create`: one of the swarm, which has its subnet when this answers, or one of the machine's own engine. */
 export async function createNetwork(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
   const sent = await readDocument(exchange, networkCreateSchema, MAX_SPEC_BYTES);
-  if ((sent.Name ?? '') === '') throw new Refusal('network-name-invalid', { name: '' });
+  if ((sent.Name ?? '') === '') throw modelError('network-name-invalid', { name: '' });
   if (!isForSwarm(sent)) return json(await askLocal(ports, exchange, { method: 'POST', body: sent }), 201);
   requireManager(ports.swarm, sent);
   const manager = managerOf(ports.swarm);
@@ -56,14 +58,14 @@ function isForSwarm({ Driver, Scope, Ingress, ConfigOnly }: NetworkSpec): boolea
 function requireManager(swarm: SwarmControl, { Driver }: NetworkSpec): void {
   const membership = swarm.membership();
   if (swarm.manager() === undefined && membership.kind === 'inactive')
-    throw new Refusal((Driver ?? 'overlay') === 'overlay' ? 'overlay-without-swarm' : 'swarm-scope-without-swarm');
-  if (membership.kind === 'active' && membership.role === 'worker') throw new Refusal('overlay-from-worker');
+    throw apiError((Driver ?? 'overlay') === 'overlay' ? 'overlay-without-swarm' : 'swarm-scope-without-swarm');
+  if (membership.kind === 'active' && membership.role === 'worker') throw apiError('overlay-from-worker');
   managerOf(swarm);
 }
 
 async function refuseLocalName(ports: ApiPorts, exchange: Exchange, name: string): Promise<void> {
   const isTaken = machineNetworks.has(name) || (await findLocal(ports, exchange, name)) !== undefined;
-  if (isTaken) throw new Refusal('network-name-taken', { name });
+  if (isTaken) throw apiError('network-name-taken', { name });
 }
 
 function newNetworkId(random: Random): NetworkId {
@@ -73,10 +75,10 @@ function newNetworkId(random: Random): NetworkId {
 function creation(view: View, id: NetworkId, Spec: NetworkSpec, now: Timestamp): Transaction {
   const name = Spec.Name ?? '';
   const [same] = view.byName('network', name);
-  if (same?.Spec.Name === name) throw new Refusal('network-name-taken', { name });
-  if (same !== undefined) throw new Refusal('network-name-conflict');
+  if (same?.Spec.Name === name) throw apiError('network-name-taken', { name });
+  if (same !== undefined) throw apiError('network-name-conflict');
   const ingress = Spec.Ingress === true ? ingressNetwork(view) : undefined;
-  if (ingress !== undefined) throw new Refusal('ingress-present', { id: ingress.ID });
+  if (ingress !== undefined) throw apiError('ingress-present', { id: ingress.ID });
   // Others are each node's own, and mean to be in its networks.
   if (isClusterWide(Spec) || Spec.Driver === 'bridge') checkFree(view, Spec);
   const object: Network = {
@@ -105,11 +107,11 @@ function checkFree(view: View, spec: NetworkSpec): void {
     const held =
       Allocated === undefined || Spec.Driver === 'bridge' ? Spec : { IPAM: Allocated.IPAM, Options: Allocated.Options };
     const taken = chosenVxlanIds(held.Options).find((id) => ids.has(id));
-    if (taken !== undefined) throw new Refusal('vxlan-id-taken', { id: taken, network: Spec.Name });
+    if (taken !== undefined) throw apiError('vxlan-id-taken', { id: taken, network: Spec.Name ?? '' });
     for (const { Subnet: text = '' } of held.IPAM?.Config ?? []) {
       const other = parsePrefix(text);
       const clash = other && subnets.find((subnet) => overlaps(subnet, other));
-      if (clash) throw new Refusal('subnet-taken', { subnet: formatPrefix(clash), other: text, network: Spec.Name });
+      if (clash) throw apiError('subnet-taken', { subnet: formatPrefix(clash), other: text, network: Spec.Name ?? '' });
     }
   }
   // A bridge may be meant for some nodes: those that can't have it say so.
@@ -117,6 +119,6 @@ function checkFree(view: View, spec: NetworkSpec): void {
   for (const subnet of subnets) {
     const block = blockOver(subnet, blocks);
     if (block !== undefined)
-      throw new Refusal('subnet-on-node', { subnet: formatPrefix(subnet), what: block.what, node: block.node });
+      throw apiError('subnet-on-node', { subnet: formatPrefix(subnet), what: block.what, node: block.node });
   }
 }

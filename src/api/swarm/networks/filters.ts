@@ -1,8 +1,8 @@
-import { Refusal } from '../../../base/index.ts';
 import { type Network, predefinedNetworks } from '../../../model/index.ts';
+import { apiError } from '../../errors.ts';
 import { allowKeys, anyValue, type Filters, labelsMatch, parseFilters } from '../../http/filters.ts';
-import { givenNetwork } from './attached-network.ts';
 import type { Shown } from '../representation.ts';
+import { givenNetwork } from './attached-network.ts';
 
 const keys = ['dangling', 'driver', 'id', 'label', 'name', 'scope', 'type'] as const;
 const trueWords: readonly string[] = ['1', 'true'];
@@ -13,10 +13,10 @@ export function networkFilters(query: URLSearchParams): Filters {
   const filters = parseFilters(query);
   allowKeys(filters, ...keys);
   for (const value of filters.get('type') ?? [])
-    if (value !== 'custom' && value !== 'builtin') throw new Refusal('network-type-filter', { value });
+    if (value !== 'custom' && value !== 'builtin') throw apiError('network-type-filter', { value });
   const dangling = filters.get('dangling') ?? [];
   if (dangling.some((value) => !trueWords.includes(value) && !falseWords.includes(value)))
-    throw new Refusal('network-dangling-filter');
+    throw apiError('network-dangling-filter');
   return filters;
 }
 

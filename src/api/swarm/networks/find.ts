@@ -1,6 +1,6 @@
-import { Refusal } from '../../../base/index.ts';
 import type { Network } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { apiError } from '../../errors.ts';
 
 /** The swarm network with this id, or with this name to the letter. */
 export function networkNamed(view: View, text: string): Network | undefined {
@@ -12,7 +12,7 @@ export function findNetwork(view: View, text: string): Network | undefined {
   const named = networkNamed(view, text);
   if (named !== undefined || text === '') return named;
   const found = view.byIdPrefix('network', text);
-  if (found.length > 1) throw new Refusal('object-ambiguous', { object: 'network', id: text, matches: found.length });
+  if (found.length > 1) throw apiError('object-ambiguous', { object: 'network', id: text, matches: found.length });
   return found[0];
 }
 

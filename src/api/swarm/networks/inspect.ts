@@ -1,13 +1,12 @@
-import { Refusal } from '../../../base/index.ts';
-import { networkUsage, overlapsOf, tasksInNetwork } from '../../../control/index.ts';
+import { controlError, networkUsage, overlapsOf, tasksInNetwork } from '../../../control/index.ts';
 import type { Network, Service } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { type Answer, json } from '../../http/response.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { strictFlag } from '../../http/query.ts';
+import { type Answer, json } from '../../http/response.ts';
+import type { ApiPorts } from '../../ports.ts';
 import { taskName } from '../lookup.ts';
 import { freshView } from '../manager-access.ts';
-import type { ApiPorts } from '../../ports.ts';
 import { type Shown, showNetwork } from '../representation.ts';
 import { containersOn } from './containers.ts';
 import { predefinedShown } from './filters.ts';
@@ -35,7 +34,7 @@ export async function inspectNetwork(ports: ApiPorts, exchange: Exchange): Promi
   const here = isToldOnly ? shownOnWorker(local, id, ports.nodeEnds?.() ?? []) : local;
   if (here !== undefined) return json(here);
   const found = view && findNetwork(view, id);
-  if (view === undefined || found === undefined) throw new Refusal('object-not-found', { object: 'network', id });
+  if (view === undefined || found === undefined) throw controlError('object-not-found', { object: 'network', id });
   return json(shown(ports, view, found, { apiMinor: exchange.apiMinor, isVerbose }));
 }
 

@@ -1,6 +1,7 @@
-import { Refusal } from '../../../base/index.ts';
-import { encodeJson } from '../../http/response.ts';
+import { baseError, RucheError } from '../../../base/index.ts';
+import { controlError } from '../../../control/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
+import { encodeJson } from '../../http/response.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Shown } from '../representation.ts';
 import { asSwarms, swarmIdOf } from './engine-side.ts';
@@ -18,7 +19,7 @@ interface Question {
 
 /** The path of one network. Dots alone would lead elsewhere, and no network has such a name. */
 export function localPath(id: string): string {
-  if (id === '.' || id === '..') throw new Refusal('object-not-found', { object: 'network', id });
+  if (id === '.' || id === '..') throw controlError('object-not-found', { object: 'network', id });
   return `/${encodeURIComponent(id)}`;
 }
 
@@ -27,7 +28,7 @@ export async function askLocal(ports: ApiPorts, exchange: Exchange, question: Qu
   const { method, path = '/create', query = '', body } = question;
   const { apiMinor, signal } = exchange;
   if (ports.passage?.askNetworks === undefined)
-    throw new Refusal('not-built-yet', { what: 'networks of one machine (docker network)' });
+    throw baseError('not-built-yet', { what: 'networks of one machine (docker network)' });
   const text = question.text ?? (body === undefined ? undefined : encodeJson(body));
   return await ports.passage.askNetworks({ method, path: `/networks${path}`, query, body: text, apiMinor, signal });
 }
@@ -43,7 +44,7 @@ export async function findLocal(ports: ApiPorts, exchange: Exchange, id: string)
     const network = (await askLocal(ports, exchange, { method: 'GET', path: localPath(id) })) as Shown;
     return isKnownHere(ports, network) ? undefined : asSwarms(network);
   } catch (error) {
-    if (error instanceof Refusal && error.kind === 'notFound') return undefined;
+    if (error instanceof RucheError && error.kind === 'notFound') return undefined;
     throw error;
   }
 }

@@ -1,7 +1,8 @@
-import { type Instant, Refusal } from '../../../base/index.ts';
-import { networkRemoval, taskInTheWay } from '../../../control/index.ts';
+import { type Instant, RucheError } from '../../../base/index.ts';
+import { controlError, networkRemoval, taskInTheWay } from '../../../control/index.ts';
 import { INGRESS, instantOf, type Network, parseDuration } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
+import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { allowKeys, type Filters, labelsMatch, parseFilters } from '../../http/filters.ts';
 import { type Answer, empty, json } from '../../http/response.ts';
@@ -16,18 +17,18 @@ const builtIn = new Set(['bridge', 'host', 'none']);
 /** `DELETE /networks/{id}` */
 export async function deleteNetwork(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
   const id = exchange.param('id');
-  if (builtIn.has(id)) throw new Refusal('network-predefined', { name: id });
+  if (builtIn.has(id)) throw apiError('network-predefined', { name: id });
   const view = ports.swarm.manager()?.view();
   if (view !== undefined && findNetwork(view, id) !== undefined) {
     await commit(ports.swarm, exchange.signal, 'the network', (fresh, now) => {
       const network = findNetwork(fresh, id);
-      if (network === undefined) throw new Refusal('object-not-found', { object: 'network', id });
+      if (network === undefined) throw controlError('object-not-found', { object: 'network', id });
       return removal(fresh, network, now);
     });
     return empty(204);
   }
   if ((await findLocal(ports, exchange, id)) === undefined)
-    throw new Refusal('object-not-found', { object: 'network', id });
+    throw controlError('object-not-found', { object: 'network', id });
   await askLocal(ports, exchange, { method: 'DELETE', path: localPath(id) });
   return empty(204);
 }
@@ -40,16 +41,16 @@ function removal(view: View, network: Network, now: Instant): Transaction {
 }
 
 /** Who uses a network, as the refusal of its removal. */
-function userOf(view: View, network: Network): Refusal | undefined {
+function userOf(view: View, network: Network): RucheError | undefined {
   if (network.Spec.Ingress === true) {
     for (const { ServiceID, SpecVersion } of view.find('template', 'network', INGRESS))
       if (view.get('service', ServiceID)?.Internal.SpecVersion === SpecVersion)
-        return new Refusal('ingress-in-use', { service: ServiceID });
+        return apiError('ingress-in-use', { service: ServiceID });
   }
   for (const { ID } of view.find('service', 'network', network.ID))
-    return new Refusal('network-in-use', { id: network.ID, user: 'service', by: ID });
+    return apiError('network-in-use', { id: network.ID, user: 'service', by: ID });
   const task = taskInTheWay(view, network);
-  return task && new Refusal('network-in-use', { id: network.ID, user: 'task', by: task.ID });
+  return task && apiError('network-in-use', { id: network.ID, user: 'task', by: task.ID });
 }
 
 export function isUsed(view: View, network: Network): boolean {
@@ -81,13 +82,13 @@ async function removeUnused(ports: ApiPorts, exchange: Exchange, { ID }: Network
   try {
     await commit(ports.swarm, exchange.signal, 'the network', (view, now) => {
       const network = view.get('network', ID);
-      if (network === undefined) throw new Refusal('object-not-found', { object: 'network', id: ID });
+      if (network === undefined) throw controlError('object-not-found', { object: 'network', id: ID });
       return removal(view, network, now);
     });
     return true;
   } catch (error) {
     // What is used, or was removed by somebody else meanwhile, is left out.
-    if (error instanceof Refusal && (error.code === 'network-in-use' || error.code === 'object-not-found'))
+    if (error instanceof RucheError && (error.code === 'network-in-use' || error.code === 'object-not-found'))
       return false;
     throw error;
   }
@@ -100,7 +101,7 @@ function pruneLimit(filters: Filters, now: Instant): Instant {
   const duration = parseDuration(text);
   if (duration !== undefined) return now - duration / 1e6;
   const limit = /^\d+(\.\d+)?$/.test(text) ? Number(text) * 1000 : Date.parse(text);
-  if (Number.isNaN(limit)) throw new Refusal('network-until-filter', { value: text });
+  if (Number.isNaN(limit)) throw apiError('network-until-filter', { value: text });
   return limit;
 }
 

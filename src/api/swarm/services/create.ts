@@ -1,10 +1,10 @@
-import { Refusal } from '../../../base/index.ts';
 import { newId, randomName, type Service, type ServiceId, timestamp, withNextRun } from '../../../model/index.ts';
+import { apiError } from '../../errors.ts';
+import type { Exchange } from '../../http/exchange.ts';
 import type { Answer } from '../../http/response.ts';
 import { json } from '../../http/response.ts';
-import type { Exchange } from '../../http/exchange.ts';
-import { commit, managerOf } from '../manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
+import { commit, managerOf } from '../manager-access.ts';
 import { acceptSpec, credentialsOf, fitToStore, readServiceSpec, stillFits } from './spec.ts';
 import { serviceWarnings } from './warnings.ts';
 
@@ -21,7 +21,7 @@ export async function createService(ports: ApiPorts, exchange: Exchange): Promis
   const accepted = acceptSpec({ ...sent, Name }, exchange.apiMinor);
   const warnings = serviceWarnings(accepted);
   await commit(ports.swarm, exchange.signal, 'the service', (view, storeNow) => {
-    if (view.byName('service', Name).length > 0) throw new Refusal('service-name-taken', { name: Name });
+    if (view.byName('service', Name).length > 0) throw apiError('service-name-taken', { name: Name });
     const Spec = fitToStore(view, accepted);
     const now = timestamp(storeNow);
     const service: Service = {

@@ -1,7 +1,7 @@
-import { Refusal } from '../../../base/index.ts';
 import {
   checkPortConflicts,
   isPredefinedNetwork,
+  modelError,
   type Network,
   type PortConfig,
   portKey,
@@ -13,6 +13,7 @@ import {
   usesIngress,
 } from '../../../model/index.ts';
 import type { Precondition, View } from '../../../store/index.ts';
+import { apiError } from '../../errors.ts';
 import { findNetwork, ingressNetwork } from '../networks/find.ts';
 
 /** Networks of one machine that people name by mistake. */
@@ -32,18 +33,18 @@ function targetOf(view: View, name: string): string {
   if (name === '') {
     // The beginning of every id.
     const matches = view.count('network') + predefinedNetworks.length;
-    throw new Refusal('object-ambiguous', { object: 'network', id: name, matches });
+    throw apiError('object-ambiguous', { object: 'network', id: name, matches });
   }
   const network = findNetwork(view, name);
   if (network !== undefined) return checked(network).ID;
-  if (name === 'none') throw new Refusal('service-network-none', { name });
-  if (machineNetworks.has(name)) throw new Refusal('service-network-local', { name });
-  throw new Refusal('service-network-not-found', { name });
+  if (name === 'none') throw apiError('service-network-none', { name });
+  if (machineNetworks.has(name)) throw apiError('service-network-local', { name });
+  throw apiError('service-network-not-found', { name });
 }
 
 function checked(network: Network): Network {
   const { Spec } = network;
-  if (Spec.Ingress === true) throw new Refusal('network-is-ingress', { name: Spec.Name });
+  if (Spec.Ingress === true) throw modelError('network-is-ingress', { name: Spec.Name ?? '' });
   return network;
 }
 
@@ -56,7 +57,7 @@ function checkReachable(view: View, spec: ServiceSpec): void {
   const drivers = taskNetworks(spec).map(({ Target = '' }) => view.get('network', Target)?.Spec.Driver ?? '');
   if (port === undefined || usesIngress(spec) || drivers.length === 0) return;
   if (drivers.every((driver) => besideNodes.has(driver)))
-    throw new Refusal('never-works', {
+    throw modelError('never-works', {
       what: `port ${port.TargetPort}: a task that is in ${drivers.join(' and ')} networks alone is reached at its own address: leave out --publish`,
     });
 }
@@ -69,7 +70,7 @@ export function checkPorts(view: View, spec: ServiceSpec, own?: ServiceId): void
     for (const service of view.find('service', 'port', portKey(port))) holders.set(service.ID, service);
   if (own !== undefined) holders.delete(own);
   checkPortConflicts(spec, holders.values());
-  if (usesIngress(spec) && ingressNetwork(view) === undefined) throw new Refusal('ingress-missing');
+  if (usesIngress(spec) && ingressNetwork(view) === undefined) throw apiError('ingress-missing');
 }
 
 /** What must still hold when a spec is written: its networks are there, its ports nobody else's. */

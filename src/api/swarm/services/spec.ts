@@ -1,4 +1,4 @@
-import { Refusal } from '../../../base/index.ts';
+import { baseError } from '../../../base/index.ts';
 import {
   acceptServiceSpec,
   checkReferencesExist,
@@ -34,7 +34,7 @@ export function fitToStore(view: View, sent: ServiceSpec, own?: ServiceId): Serv
     checkReferencesExist(table, references, ({ id, name }) => view.get(table, id)?.Spec.Name === name);
   checkPorts(view, spec, own);
   const field = unbuiltField(spec);
-  if (field !== undefined) throw new Refusal('not-built-yet', { what: field });
+  if (field !== undefined) throw baseError('not-built-yet', { what: field });
   return spec;
 }
 

@@ -1,4 +1,3 @@
-import { Refusal } from '../../../base/index.ts';
 import {
   isJob,
   type PullCredentials,
@@ -10,13 +9,14 @@ import {
   withNextRun,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
-import type { Answer } from '../../http/response.ts';
-import { json } from '../../http/response.ts';
+import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { versionOf } from '../../http/query.ts';
+import type { Answer } from '../../http/response.ts';
+import { json } from '../../http/response.ts';
+import type { ApiPorts } from '../../ports.ts';
 import { findObject } from '../lookup.ts';
 import { commit, managerOf } from '../manager-access.ts';
-import type { ApiPorts } from '../../ports.ts';
 import { acceptSpec, credentialsOf, fitToStore, readServiceSpec, stillFits } from './spec.ts';
 import { serviceWarnings } from './warnings.ts';
 
@@ -66,9 +66,9 @@ function newWarnings(before: ServiceSpec, after: ServiceSpec): readonly string[]
 function decideUpdate(view: View, service: Service, now: Timestamp, request: UpdateRequest): Transaction {
   const credentials = nextCredentials(service, request);
   if (!['', 'none', 'previous'].includes(request.rollback)) {
-    throw new Refusal('rollback-option', { value: request.rollback });
+    throw apiError('rollback-option', { value: request.rollback });
   }
-  if (request.version !== service.Version.Index) throw new Refusal('update-out-of-sequence');
+  if (request.version !== service.Version.Index) throw apiError('update-out-of-sequence');
   const changed =
     request.rollback === 'previous' ? rolledBack(view, service, now) : replaced(view, service, request, credentials);
   const object = withNextRun(changed, service, now);
@@ -92,7 +92,7 @@ function nextCredentials(service: Service, request: UpdateRequest): PullCredenti
     case 'previous-spec':
       return service.Internal.PreviousCredentials;
     default:
-      throw new Refusal('registry-auth-from');
+      throw apiError('registry-auth-from');
   }
 }
 
@@ -102,8 +102,8 @@ function replaced(
   { name, spec }: UpdateRequest,
   credentials: PullCredentials | undefined,
 ): Service {
-  if (name !== service.Spec.Name) throw new Refusal('service-rename');
-  if (serviceModeKind(spec) !== serviceModeKind(service.Spec)) throw new Refusal('service-mode-change');
+  if (name !== service.Spec.Name) throw apiError('service-rename');
+  if (serviceModeKind(spec) !== serviceModeKind(service.Spec)) throw apiError('service-mode-change');
   return withSpec(service, fitToStore(view, spec, service.ID), credentials);
 }
 
@@ -112,7 +112,7 @@ function replaced(
  * nothing is rolled out there, so that no state of a roll-out would ever be followed by another.
  */
 function rolledBack(view: View, service: Service, now: Timestamp): Service {
-  if (service.PreviousSpec === undefined) throw new Refusal('service-no-previous-spec', { id: service.ID });
+  if (service.PreviousSpec === undefined) throw apiError('service-no-previous-spec', { id: service.ID });
   const previous = fitToStore(view, service.PreviousSpec, service.ID);
   const back = withSpec(service, previous, service.Internal.PreviousCredentials);
   if (isJob(back.Spec)) return back;

@@ -1,4 +1,4 @@
-import { Refusal, Unavailable } from '../../../base/index.ts';
+import { engineError } from '../../errors.ts';
 import type { EngineEndpoint, EngineSubnet, NetworkDriver } from './driver.ts';
 import { NETWORK_OPTION } from './driver.ts';
 
@@ -33,7 +33,7 @@ export class DriverProtocol {
   }
 
   get #driver(): NetworkDriver {
-    if (this.#served === undefined) throw new Unavailable('network-driver-starting');
+    if (this.#served === undefined) throw engineError('network-driver-starting');
     return this.#served;
   }
 
@@ -80,14 +80,14 @@ export class DriverProtocol {
     const { Address = '', AddressIPv6 = '', MacAddress = '' } = Interface;
     const addresses = [Address, AddressIPv6].filter((address) => address !== '');
     const own = this.#driver.macAddress(addresses);
-    if (MacAddress !== '' && MacAddress.toLowerCase() !== own) throw new Refusal('endpoint-mac-address', { own });
+    if (MacAddress !== '' && MacAddress.toLowerCase() !== own) throw engineError('endpoint-mac-address', { own });
     this.#made.set(id, { id, addresses });
     return MacAddress === '' ? { Interface: { MacAddress: own } } : {};
   }
 
   async #join({ EndpointID = '', SandboxKey = '' }: Question): Promise<Answer> {
     const endpoint = this.#made.get(EndpointID);
-    if (endpoint === undefined) throw new Unavailable('endpoint-unknown', { id: EndpointID });
+    if (endpoint === undefined) throw engineError('endpoint-unknown', { id: EndpointID });
     const { device, gateway, routes } = await this.#driver.connect(endpoint, SandboxKey);
     return {
       InterfaceName: { SrcName: device, DstPrefix: 'eth' },
@@ -106,7 +106,7 @@ export class DriverProtocol {
 // PoolID: | network | space | subnet |   the engine keeps it, and names the pool by it from then on
 function requestPool({ Pool = '', Options }: Question): Answer {
   const network = Options?.[NETWORK_OPTION];
-  if (typeof network !== 'string' || Pool === '') throw new Refusal('engine-network-foreign');
+  if (typeof network !== 'string' || Pool === '') throw engineError('engine-network-foreign');
   return { PoolID: `${network} ${Pool}`, Pool };
 }
 

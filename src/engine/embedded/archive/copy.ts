@@ -1,11 +1,11 @@
 import type { Stats } from 'node:fs';
 import { readlink } from 'node:fs/promises';
 import { basename, dirname, join, normalize } from 'node:path/posix';
-import { Refusal } from '../../../base/index.ts';
 import { timestamp } from '../../../model/index.ts';
 import type { PathStat, UnpackOptions } from '../../port/local.ts';
 import type { Container } from '../containers/container.ts';
 import type { EngineContext } from '../context.ts';
+import { embeddedError } from '../errors.ts';
 import { decompress } from '../images/layers/decompress.ts';
 import { type Found, follow, inside } from './directory-handle.ts';
 import { pack, packAll } from './pack.ts';
@@ -23,7 +23,7 @@ interface Asked {
 }
 
 export function parsePath(text: string): Asked {
-  if (text === '') throw new Refusal('container-path-empty');
+  if (text === '') throw embeddedError('container-path-empty');
   const path = Buffer.from(normalize(`/${text}`)).toString('latin1');
   const isDot = /(^|\/)\.$/.test(text);
   const cleaned = path.length > 1 ? path.replace(/\/$/, '') : path;
@@ -126,8 +126,8 @@ async function find(root: ContainerRoot, { record }: Container, { path, isDirect
   if (found?.stats !== undefined && (!isDirectory || found.stats.isDirectory())) return found;
   await found?.directory.close();
   const shown = Buffer.from(path, 'latin1').toString();
-  if (found?.stats !== undefined) throw new Refusal('container-path-no-directory', { path: shown });
-  throw new Refusal('container-path-missing', { path: shown, name: record.name });
+  if (found?.stats !== undefined) throw embeddedError('container-path-no-directory', { path: shown });
+  throw embeddedError('container-path-missing', { path: shown, name: record.name });
 }
 
 /** The kernel lets whoever is outside a container's namespaces unlink its mount points, and takes the mounts away with them. */
@@ -149,7 +149,7 @@ async function sparingMounts(
       isDirectory ? point.path === path && !point.stats?.isDirectory() : `${point.path}/`.startsWith(`${path}/`),
     );
     if (replaced !== undefined)
-      throw new Refusal('container-path-mounted', { path: Buffer.from(replaced.path, 'latin1').toString() });
+      throw embeddedError('container-path-mounted', { path: Buffer.from(replaced.path, 'latin1').toString() });
     refuseReadOnly(container, path);
   };
 }
@@ -160,14 +160,14 @@ function refuseReadOnly({ record }: Container, path: string): void {
     .filter(({ target }) => `${path}/`.startsWith(`${Buffer.from(target).toString('latin1').replace(/\/$/, '')}/`))
     .toSorted((a, b) => b.target.length - a.target.length)[0];
   if (above === undefined && record.create.HostConfig?.ReadonlyRootfs === true)
-    throw new Refusal('container-path-read-only', { what: 'container rootfs' });
+    throw embeddedError('container-path-read-only', { what: 'container rootfs' });
   if (above !== undefined && above.kind !== 'tmpfs' && above.readOnly)
-    throw new Refusal('container-path-read-only', { what: 'mounted volume' });
+    throw embeddedError('container-path-read-only', { what: 'mounted volume' });
 }
 
 async function describe(root: ContainerRoot, { name }: Asked, found: Found): Promise<PathStat> {
   const { stats } = found;
-  if (stats === undefined) throw new Refusal('container-path-missing', { path: found.path, name: '' });
+  if (stats === undefined) throw embeddedError('container-path-missing', { path: found.path, name: '' });
   const linkTarget = stats.isSymbolicLink() ? await targetOf(root, found) : '';
   return { name, size: stats.size, mode: goMode(stats), mtime: timestamp(stats.mtimeMs), linkTarget };
 }

@@ -1,6 +1,6 @@
 import { constants, type Stats } from 'node:fs';
 import { type FileHandle, lstat, open, readlink } from 'node:fs/promises';
-import { Refusal } from '../../../base/index.ts';
+import { embeddedError } from '../errors.ts';
 
 /** A directory that is open just to look up names in it. Node has no name for the flag; it is the same on all of Linux. */
 const O_PATH = 0o10000000;
@@ -18,7 +18,7 @@ export function inside(directory: FileHandle, name: string): Buffer {
 /** The same for other programs, as long as the directory is held. Their arguments are text, which a name on a disk need not be. */
 export function insideForOthers(directory: FileHandle, name: string): string {
   const text = Buffer.from(name, 'latin1').toString('utf8');
-  if (Buffer.from(text).toString('latin1') !== name) throw new Refusal('container-path-no-text', { path: text });
+  if (Buffer.from(text).toString('latin1') !== name) throw embeddedError('container-path-no-text', { path: text });
   return `/proc/${process.pid}/fd/${directory.fd}/${text}`;
 }
 
@@ -86,7 +86,7 @@ export async function follow(root: FileHandle, path: string, followsLast: boolea
       const stats = await statIn(directory, name);
       const isLast = rest.length === 0;
       if (stats?.isSymbolicLink() === true && (!isLast || followsLast)) {
-        if (++links > MAX_LINKS) throw new Refusal('container-path-loops', { path });
+        if (++links > MAX_LINKS) throw embeddedError('container-path-loops', { path });
         const target = await readlink(inside(directory, name), 'latin1');
         await restart(target.startsWith('/') ? namesOf(target) : [...at, ...namesOf(target)]);
         continue;

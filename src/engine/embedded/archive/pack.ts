@@ -1,6 +1,6 @@
 import { type FileHandle, readdir } from 'node:fs/promises';
-import { Unavailable } from '../../../base/index.ts';
 import { describeExit, spawn, waitForExit } from '../../../os/index.ts';
+import { embeddedError } from '../errors.ts';
 import { TOOL_ENVIRONMENT } from '../host/command.ts';
 import { type Found, hold, inside, insideForOthers } from './directory-handle.ts';
 
@@ -71,7 +71,7 @@ async function* outputOf(
     yield* tar.stdout;
     const status = await ended;
     if (status.code !== 0 && status.code !== SOME_DIFFER)
-      throw new Unavailable('engine-tool-failed', { tool: 'tar', why: describeExit(status) });
+      throw embeddedError('engine-tool-failed', { tool: 'tar', why: describeExit(status) });
   } finally {
     signal.removeEventListener('abort', stop);
     stop();

@@ -1,10 +1,11 @@
 import { once } from 'node:events';
 import { type FileHandle, stat, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { Refusal, Unavailable } from '../../../base/index.ts';
 import { describeExit, isAlive, spawn, waitForExit } from '../../../os/index.ts';
+import { engineError } from '../../errors.ts';
 import type { Container } from '../containers/container.ts';
 import type { EngineContext } from '../context.ts';
+import { embeddedError } from '../errors.ts';
 import { runCommand, TOOL_ENVIRONMENT } from '../host/command.ts';
 import { isThere } from '../host/path-exists.ts';
 import { holdRoot, inside, insideForOthers, statIn } from './directory-handle.ts';
@@ -44,7 +45,7 @@ export async function openRoot(
       endTurn();
       return started;
     }
-    if (container.isGone) throw new Refusal('api-no-such-container', { id: container.record.id });
+    if (container.isGone) throw engineError('api-no-such-container', { id: container.record.id });
     const { directory, release } = await mountStopped(context, container, view);
     return { directory, release: () => release().finally(endTurn) };
   } catch (cause) {
@@ -86,8 +87,7 @@ async function mountStopped(context: EngineContext, { record, bundle }: Containe
   };
   try {
     const failure = await Promise.race([ended, once(holder.stdout, 'data').then(() => undefined)]);
-    if (failure !== undefined)
-      throw new Unavailable('engine-tool-failed', { tool: 'mount', why: describeExit(failure) });
+    if (failure !== undefined) throw embeddedError('engine-tool-failed', { tool: 'mount', why: describeExit(failure) });
     if (view === 'whole') await context.volumes.begin(record);
     const directory = await holdRoot(join(`/proc/${holder.pid}/root`, bundle, 'merged'));
     try {
@@ -134,7 +134,7 @@ async function mountInto(root: FileHandle, mounts: readonly Mounted[], holderPid
       const place = insideForOthers(target.directory, target.name);
       const args = [`--mount=/proc/${holderPid}/ns/mnt`, 'mount', '--no-canonicalize', '--rbind', mount.source, place];
       const { code, stderr } = await runCommand('nsenter', args);
-      if (code !== 0) throw new Unavailable('engine-tool-failed', { tool: 'mount', why: stderr.trim() });
+      if (code !== 0) throw embeddedError('engine-tool-failed', { tool: 'mount', why: stderr.trim() });
     } finally {
       await target.directory.close();
     }

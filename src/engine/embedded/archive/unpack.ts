@@ -1,7 +1,8 @@
 import { constants } from 'node:fs';
 import { chmod, type FileHandle, lchown, link, lutimes, mkdir, open, symlink, unlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { Refusal, Unavailable } from '../../../base/index.ts';
+import { RucheError } from '../../../base/index.ts';
+import { embeddedError } from '../errors.ts';
 import { runCommand } from '../host/command.ts';
 import type { FileWorker } from '../host/file-worker.ts';
 import type { TarHeader } from '../images/tar/header.ts';
@@ -117,7 +118,7 @@ class Unpacking {
   /** Where an entry goes, within the root. */
   #place(entry: string): { readonly parent: string; readonly name: string } {
     const names = entry.split('/').filter((name) => name !== '' && name !== '.');
-    if (names.includes('..')) throw new Refusal('container-archive-outside', { name: entry, directory: this.#into });
+    if (names.includes('..')) throw embeddedError('container-archive-outside', { name: entry, directory: this.#into });
     const name = names.pop() ?? '';
     return { parent: [this.#into, ...names].join('/'), name };
   }
@@ -173,7 +174,7 @@ class Unpacking {
     const { parent, name } = this.#place(target);
     const found = await follow(this.#root, `${parent}/${name}`, false);
     try {
-      if (found?.stats === undefined) throw new Refusal('image-archive-invalid', { why: `nothing is at ${target}` });
+      if (found?.stats === undefined) throw embeddedError('image-archive-invalid', { why: `nothing is at ${target}` });
       await link(inside(found.directory, found.name), path);
     } finally {
       await found?.directory.close();
@@ -199,8 +200,8 @@ class Unpacking {
   }
 }
 
-function otherKind(name: string, isDirectory: boolean): Refusal {
-  return new Refusal('container-archive-other-kind', { name, isDirectory });
+function otherKind(name: string, isDirectory: boolean): RucheError {
+  return embeddedError('container-archive-other-kind', { name, isDirectory });
 }
 
 async function writeBody(path: Buffer, body: AsyncIterable<Buffer>): Promise<void> {
@@ -222,13 +223,13 @@ export async function holdPath(root: FileHandle, path: string, hasParent = false
   const found = await follow(root, path, true);
   if (found === undefined) {
     // With its parent there, the last name is a link that leads nowhere.
-    if (hasParent) throw new Refusal('container-path-no-directory', { path: Buffer.from(path, 'latin1').toString() });
+    if (hasParent) throw embeddedError('container-path-no-directory', { path: Buffer.from(path, 'latin1').toString() });
     await (await holdPath(root, dirname(path))).close();
     return await holdPath(root, path, true);
   }
   try {
     if (found.stats === undefined) await mkdir(inside(found.directory, found.name), { mode: DIRECTORY_MODE });
-    else if (!found.stats.isDirectory()) throw new Refusal('container-path-no-directory', { path: found.path });
+    else if (!found.stats.isDirectory()) throw embeddedError('container-path-no-directory', { path: found.path });
     return await hold(found.directory, found.name);
   } finally {
     await found.directory.close();
@@ -242,7 +243,7 @@ async function removeTree(directory: FileHandle, name: string): Promise<void> {
 
 async function runTool(file: string, args: readonly string[]): Promise<void> {
   const { code, stderr } = await runCommand(file, args);
-  if (code !== 0) throw new Unavailable('engine-tool-failed', { tool: file, why: stderr.trim() });
+  if (code !== 0) throw embeddedError('engine-tool-failed', { tool: file, why: stderr.trim() });
 }
 
 /** Node makes no devices and pipes. */
@@ -252,13 +253,13 @@ function makeNode(directory: FileHandle, name: string, kind: readonly string[]):
 
 /** Of Node's own errors and of the file worker's. */
 function systemCodeOf(cause: unknown): unknown {
-  if (cause instanceof Refusal) return cause.facts.systemCode;
+  if (cause instanceof RucheError) return cause.params.systemCode;
   return cause instanceof Error && 'code' in cause ? cause.code : undefined;
 }
 
 function asRefusal(cause: unknown): unknown {
   const code = systemCodeOf(cause);
-  if (code === 'EROFS') return new Refusal('container-path-read-only', { what: 'the file system', cause });
-  if (code === 'ENOSPC' || code === 'EDQUOT') return new Unavailable('container-disk-full', { cause });
+  if (code === 'EROFS') return embeddedError('container-path-read-only', { what: 'the file system', cause });
+  if (code === 'ENOSPC' || code === 'EDQUOT') return embeddedError('container-disk-full', { cause });
   return cause;
 }

@@ -1,4 +1,5 @@
-import { type Cancel, Unavailable } from '../../../base/index.ts';
+import type { Cancel } from '../../../base/index.ts';
+import { engineError } from '../../errors.ts';
 import type { EngineContext } from '../context.ts';
 import type { Container } from './container.ts';
 import { removesItself } from './record.ts';
@@ -37,7 +38,7 @@ export class SelfRemovals {
 
   /** Begins none any more; resolves when those under way have ended. */
   async close(): Promise<void> {
-    this.#closing.abort(new Unavailable('engine-closed'));
+    this.#closing.abort(engineError('engine-closed'));
     await Promise.all(this.#underWay.values());
   }
 

@@ -1,8 +1,8 @@
 import { join } from 'node:path';
-import { Refusal } from '../../../base/index.ts';
 import { readIfThere } from '../../../os/index.ts';
 import type { ContainerCreate } from '../../port/container.ts';
 import type { EngineContext } from '../context.ts';
+import { embeddedError } from '../errors.ts';
 import type { FileStep } from '../host/file-worker.ts';
 import type { ImageRunConfig } from '../image-source.ts';
 import { securityPlan } from '../security/plan.ts';
@@ -53,7 +53,7 @@ export async function bundleFileSteps(context: EngineContext, record: ContainerR
 
 export function workingDirectory(create: ContainerCreate, image: ImageRunConfig): string {
   const path = create.WorkingDir || image.WorkingDir || '/';
-  if (!path.startsWith('/')) throw new Refusal('container-working-directory-invalid', { path });
+  if (!path.startsWith('/')) throw embeddedError('container-working-directory-invalid', { path });
   return path;
 }
 
@@ -96,6 +96,6 @@ async function networkFileSteps(
 function initOf(context: EngineContext, create: ContainerCreate): { readonly initPath?: string } {
   if (create.HostConfig?.Init !== true) return {};
   if (context.host.initPath === undefined)
-    throw new Refusal('engine-tool-missing', { tool: 'catatonit', package: 'catatonit' });
+    throw embeddedError('engine-tool-missing', { tool: 'catatonit', package: 'catatonit' });
   return { initPath: context.host.initPath };
 }

@@ -1,9 +1,10 @@
 import { join } from 'node:path';
-import { Refusal } from '../../../base/index.ts';
 import { type ContainerId, timestamp } from '../../../model/index.ts';
+import { engineError } from '../../errors.ts';
 import type { ContainerCreate } from '../../port/container.ts';
 import type { CreateOptions } from '../../port/engine.ts';
 import type { EngineContext } from '../context.ts';
+import { embeddedError } from '../errors.ts';
 import type { FileStep } from '../host/file-worker.ts';
 import type { ImageRunConfig, ResolvedImage } from '../image-source.ts';
 import { mergeEnvironment } from '../spec/environment.ts';
@@ -26,14 +27,14 @@ export function commandLine(create: ContainerCreate, image: ImageRunConfig): str
   const hasOwn = (create.Entrypoint?.length ?? 0) > 0;
   const command = create.Cmd?.length ? create.Cmd : hasOwn ? [] : (image.Cmd ?? []);
   const line = [...(ownEntrypoint ?? image.Entrypoint ?? []), ...command];
-  if (line.length === 0) throw new Refusal('container-no-command');
+  if (line.length === 0) throw embeddedError('container-no-command');
   return line;
 }
 
 function checkEnvironment(entries: readonly string[]): void {
   for (const entry of entries)
     if (entry.includes('\0') || entry.startsWith('=') || entry === '')
-      throw new Refusal('container-environment-invalid', { entry: JSON.stringify(entry) });
+      throw embeddedError('container-environment-invalid', { entry: JSON.stringify(entry) });
 }
 
 function skeletonSteps(bundle: string, layers: readonly string[]): FileStep[] {
@@ -131,7 +132,7 @@ export async function createContainer(
   requireName(name);
   const image = await context.images.resolve(create.Image);
   if (image === undefined || !context.images.hold(image.id, id))
-    throw new Refusal('image-unknown', { name: create.Image });
+    throw engineError('image-unknown', { name: create.Image });
   let container: Container | undefined;
   const mounts: ResolvedMount[] = [];
   try {

@@ -2,9 +2,9 @@ import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { Unavailable } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
 import type { EngineContext } from '../context.ts';
+import { embeddedError } from '../errors.ts';
 import { FileWorker } from '../host/file-worker.ts';
 import { ExitDirectory } from '../runtime/exit-directory.ts';
 import { Container } from './container.ts';
@@ -49,7 +49,7 @@ describe('a machine that resists', () => {
     files = new FileWorker();
     journal = new Journal(join(directory, 'containers'), files);
     const cleanAway = async (id: string) => {
-      if (stuck.delete(id)) throw new Unavailable('engine-tool-failed', { tool: 'runc delete', why: 'busy' });
+      if (stuck.delete(id)) throw embeddedError('engine-tool-failed', { tool: 'runc delete', why: 'busy' });
     };
     const runc = {
       root: join(directory, 'run/runc'),
@@ -109,7 +109,8 @@ describe('a machine that resists', () => {
     for (const path of [stays, goes]) await mkdir(path ?? '');
     const perform = files.perform.bind(files);
     files.perform = async (steps) => {
-      if (steps.some(({ path }) => path === stays)) throw new Unavailable('engine-files-failed', { why: 'EBUSY' });
+      if (steps.some(({ path }) => path === stays))
+        throw embeddedError('engine-files-failed', { path: '/', why: 'EBUSY' });
       await perform(steps);
     };
     await known('b', running);
@@ -227,7 +228,7 @@ describe('a machine that resists', () => {
   test('a making that fails tells why, lets its volumes go and its name be used again, whatever can’t be taken away', async () => {
     const letGo: string[] = [];
     const fullDisk = {
-      perform: () => Promise.reject(new Unavailable('engine-files-failed', { path: '/', why: 'ENOSPC' })),
+      perform: () => Promise.reject(embeddedError('engine-files-failed', { path: '/', why: 'ENOSPC' })),
     };
     const image = { id: 'sha256:i', repoDigests: [], config: { Cmd: ['true'] }, layers: [] };
     const full = {

@@ -1,6 +1,6 @@
 import { readdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Refusal } from '../../../base/index.ts';
+import { RucheError } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
 import { readIfThere, syncDirectory } from '../../../os/index.ts';
 import type { FileStep, FileWorker } from '../host/file-worker.ts';
@@ -61,7 +61,7 @@ export class Journal {
       const text = await readIfThere(path);
       return text === undefined ? { id } : { id, record: decodeRecord(text, id, path) };
     } catch (cause) {
-      if (!(cause instanceof Error) || (cause instanceof Refusal && cause.code !== 'engine-record-damaged'))
+      if (!(cause instanceof Error) || (cause instanceof RucheError && cause.code !== 'engine-record-damaged'))
         throw cause;
       return { id, damage: cause };
     }

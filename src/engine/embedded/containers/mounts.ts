@@ -1,7 +1,7 @@
 import { mkdir } from 'node:fs/promises';
-import { Refusal } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
 import type { EngineContext } from '../context.ts';
+import { embeddedError } from '../errors.ts';
 import { isThere } from '../host/path-exists.ts';
 import { lookUp } from '../rootfs/union.ts';
 import type { MountRequest } from '../spec/mounts.ts';
@@ -51,7 +51,7 @@ export async function resolveMounts(
       const source = await socketFor(request.source, context.apiSocket);
       if (!(await isThere(source))) {
         if (!request.createSource)
-          throw new Refusal('container-mount-invalid', {
+          throw embeddedError('container-mount-invalid', {
             type: 'bind',
             why: `bind source path does not exist: ${source}`,
           });

@@ -1,13 +1,13 @@
-import { Refusal } from '../../../base/index.ts';
 import type { EngineContext } from '../context.ts';
+import { embeddedError } from '../errors.ts';
 import type { Container } from './container.ts';
 
 /** Halts all processes of a container where they stand. */
 export function pauseContainer(context: EngineContext, container: Container): Promise<void> {
   return container.turns.run(async () => {
     const { id, name, state } = container.record;
-    if (state.kind !== 'running') throw new Refusal('container-not-running', { id });
-    if (container.isPaused) throw new Refusal('container-paused-already', { name });
+    if (state.kind !== 'running') throw embeddedError('container-not-running', { id });
+    if (container.isPaused) throw embeddedError('container-paused-already', { name });
     // Noted first: a daemon that is killed in between leaves one that can be unpaused.
     await container.become({ ...state, isPaused: true });
     try {
@@ -23,7 +23,7 @@ export function pauseContainer(context: EngineContext, container: Container): Pr
 /** Lets them go on. */
 export function unpauseContainer(context: EngineContext, container: Container): Promise<void> {
   return container.turns.run(async () => {
-    if (!container.isPaused) throw new Refusal('container-not-paused', { name: container.record.name });
+    if (!container.isPaused) throw embeddedError('container-not-paused', { name: container.record.name });
     await unfreeze(context, container);
     context.events.emit(container.record, 'unpause');
   });

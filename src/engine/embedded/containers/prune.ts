@@ -1,7 +1,7 @@
-import { Refusal } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
 import type { EngineFilters } from '../../port/volumes.ts';
 import type { EngineContext } from '../context.ts';
+import { embeddedError } from '../errors.ts';
 import { hasLabel, untilSeconds } from '../filters.ts';
 import { treeSizes } from '../host/tree-size.ts';
 import type { Container } from './container.ts';
@@ -52,11 +52,11 @@ function isOver({ record, isBeingRemoved }: Container): boolean {
 
 function pruneFilter(context: EngineContext, filters: EngineFilters): (container: Container) => boolean {
   for (const [name, values] of filters)
-    if (!FILTERS.includes(name)) throw new Refusal('container-filter-invalid', { name, value: values.join(',') });
+    if (!FILTERS.includes(name)) throw embeddedError('container-filter-invalid', { name, value: values.join(',') });
   const [text] = filters.get('until') ?? [];
   const until = text === undefined ? undefined : untilSeconds(text, context.clock.now());
   if (text !== undefined && until === undefined)
-    throw new Refusal('container-filter-invalid', { name: 'until', value: text });
+    throw embeddedError('container-filter-invalid', { name: 'until', value: text });
   return ({ record }) => {
     const labels: Readonly<Record<string, string>> = { ...record.image.config.Labels, ...record.create.Labels };
     return (

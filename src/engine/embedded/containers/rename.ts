@@ -1,5 +1,5 @@
-import { Refusal } from '../../../base/index.ts';
 import type { EngineContext } from '../context.ts';
+import { embeddedError } from '../errors.ts';
 import type { Container } from './container.ts';
 
 /** What Docker takes; nothing else could stand in a path or on a command line. */
@@ -7,7 +7,7 @@ const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]+$/;
 
 /** Refuses what can be no name of a container. */
 export function requireName(name: string): void {
-  if (!NAME.test(name)) throw new Refusal('container-name-invalid', { name });
+  if (!NAME.test(name)) throw embeddedError('container-name-invalid', { name });
 }
 
 /** Gives a container another name. Nobody else can take the old one before the disk has the new one. */
@@ -16,8 +16,8 @@ export function renameContainer(context: EngineContext, container: Container, na
   const { containers, events } = context;
   return container.turns.run(async () => {
     const { id, name: before } = container.record;
-    if (container.isGone) throw new Refusal('container-unknown', { name: id });
-    if (name === before) throw new Refusal('container-name-same', { name });
+    if (container.isGone) throw embeddedError('container-unknown', { name: id });
+    if (name === before) throw embeddedError('container-name-same', { name });
     containers.reserveName(name, id);
     try {
       await container.rename(name);

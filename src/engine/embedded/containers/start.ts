@@ -1,8 +1,9 @@
 import { join } from 'node:path';
-import { Refusal } from '../../../base/index.ts';
+import type { RucheError } from '../../../base/index.ts';
 import { timestamp } from '../../../model/index.ts';
 import { argumentsOf, identify, killNow, readIfThere } from '../../../os/index.ts';
 import type { EngineContext } from '../context.ts';
+import { embeddedError } from '../errors.ts';
 import { isThere } from '../host/path-exists.ts';
 import { LogKeeper } from '../logs/rotator.ts';
 import { type MonitorOutcome, startMonitor } from '../runtime/monitor.ts';
@@ -56,7 +57,7 @@ export async function keepLog(context: EngineContext, container: Container): Pro
 export function startFailure(
   message: string,
   command: string,
-): { readonly exitCode: number; readonly refusal: Refusal } {
+): { readonly exitCode: number; readonly refusal: RucheError } {
   const isOfCommand = message.includes(`exec: "${command}":`);
   const exitCode =
     isOfCommand && /executable file not found|no such file or directory/i.test(message)
@@ -65,7 +66,7 @@ export function startFailure(
         ? 126
         : 128;
   const code = exitCode === 128 ? 'container-start-failed' : 'container-command-not-runnable';
-  return { exitCode, refusal: new Refusal(code, { why: message }) };
+  return { exitCode, refusal: embeddedError(code, { why: message }) };
 }
 
 /** What a container is after a start that failed: how an earlier run of it ended stays known. */
@@ -164,11 +165,11 @@ async function giveUp(
 
 async function startNow(context: EngineContext, container: Container, linked: Promise<void>): Promise<void> {
   const { record } = container;
-  if (container.isBeingRemoved) throw new Refusal('container-being-removed', { id: record.id });
+  if (container.isBeingRemoved) throw embeddedError('container-being-removed', { id: record.id });
   const before = record.state;
   if (before.kind === 'running') return;
   if (record.networkNamespace !== undefined && !(await isThere(record.networkNamespace)))
-    throw new Refusal('container-network-gone', { name: record.name, path: record.networkNamespace });
+    throw embeddedError('container-network-gone', { name: record.name, path: record.networkNamespace });
   // First of all: cleaning takes away what else tells of the last end.
   if (!container.isSaved) await container.save();
   if (before.kind === 'starting' || container.isUntidy) await cleanRun(context, container, before.kind === 'starting');

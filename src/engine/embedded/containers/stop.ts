@@ -1,7 +1,7 @@
-import { Refusal } from '../../../base/index.ts';
 import { signalTo } from '../../../os/index.ts';
 import type { WaitCondition } from '../../port/local.ts';
 import type { EngineContext } from '../context.ts';
+import { embeddedError } from '../errors.ts';
 import { parseSignal } from '../spec/signals.ts';
 import type { Container } from './container.ts';
 import { unfreeze } from './pause.ts';
@@ -13,7 +13,7 @@ const SIGKILL = 9;
 export async function killContainer(context: EngineContext, container: Container, signal: string): Promise<void> {
   const { id } = container.record;
   const number = parseSignal(signal === '' ? 'SIGKILL' : signal);
-  if (!(await send(context, container, number))) throw new Refusal('container-not-running', { id });
+  if (!(await send(context, container, number))) throw embeddedError('container-not-running', { id });
 }
 
 /** False when it does not run. In a turn, so that its end, which has one of its own, is told after the signal that brought it. */

@@ -1,6 +1,7 @@
-import { type Instant, Refusal } from '../../../base/index.ts';
+import type { Instant } from '../../../base/index.ts';
 import { compareTimestamps } from '../../../model/index.ts';
 import type { ContainerFilters, ContainerListOptions } from '../../port/local.ts';
+import { embeddedError } from '../errors.ts';
 import type { Container } from './container.ts';
 import { mountPoint, secondsOf, stateOf } from './inspect.ts';
 import { isInNetwork, networkModeOf, shownNetworks } from './networks.ts';
@@ -119,11 +120,11 @@ const tests: Readonly<Record<string, Test>> = {
 
 function checkFilters(filters: ContainerFilters): void {
   for (const [name, values] of Object.entries(filters)) {
-    if (tests[name] === undefined) throw new Refusal('container-filter-invalid', { name, value: values.join(',') });
+    if (tests[name] === undefined) throw embeddedError('container-filter-invalid', { name, value: values.join(',') });
     for (const value of values) {
       if (name === 'status' && !statuses.includes(value))
-        throw new Refusal('container-filter-invalid', { name, value });
-      if (name === 'exited' && !/^-?\d+$/.test(value)) throw new Refusal('container-filter-invalid', { name, value });
+        throw embeddedError('container-filter-invalid', { name, value });
+      if (name === 'exited' && !/^-?\d+$/.test(value)) throw embeddedError('container-filter-invalid', { name, value });
     }
   }
 }

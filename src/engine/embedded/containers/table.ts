@@ -1,5 +1,6 @@
-import { Refusal } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
+import { engineError } from '../../errors.ts';
+import { embeddedError } from '../errors.ts';
 import type { Container } from './container.ts';
 
 /** All containers, by id and by name. A name is taken from its reservation on. */
@@ -9,7 +10,7 @@ export class ContainerTable {
 
   reserveName(name: string, id: ContainerId): void {
     const owner = this.#names.get(name);
-    if (owner !== undefined) throw new Refusal('container-name-taken', { name, id: owner });
+    if (owner !== undefined) throw engineError('container-name-taken', { name });
     this.#names.set(name, id);
   }
 
@@ -41,13 +42,13 @@ export class ContainerTable {
     const exact = this.get(idOrName) ?? (named === undefined ? undefined : this.#byId.get(named));
     if (exact !== undefined || !/^[0-9a-f]+$/.test(idOrName)) return exact;
     const matches = this.all().filter((container) => container.record.id.startsWith(idOrName));
-    if (matches.length > 1) throw new Refusal('container-ambiguous', { name: idOrName });
+    if (matches.length > 1) throw embeddedError('container-ambiguous', { name: idOrName });
     return matches[0];
   }
 
   require(idOrName: string): Container {
     const container = this.find(idOrName);
-    if (container === undefined) throw new Refusal('container-unknown', { name: idOrName });
+    if (container === undefined) throw embeddedError('container-unknown', { name: idOrName });
     return container;
   }
 }

@@ -1,6 +1,6 @@
-import { Refusal } from '../../../base/index.ts';
 import type { ContainerTop } from '../../port/local.ts';
 import type { EngineContext } from '../context.ts';
+import { embeddedError } from '../errors.ts';
 import type { Container } from './container.ts';
 import { containerPids } from './pids.ts';
 
@@ -16,7 +16,7 @@ export async function containerTop(
   psArguments: string,
 ): Promise<ContainerTop> {
   const { id } = container.record;
-  if (!container.isRunning) throw new Refusal('container-not-running', { id });
+  if (!container.isRunning) throw embeddedError('container-not-running', { id });
   checkArguments(psArguments);
   const pids = await containerPids(context, id);
   const args = (psArguments || DEFAULT_ARGUMENTS).split(' ').filter((arg) => arg !== '');
@@ -24,7 +24,7 @@ export async function containerTop(
   // Not all arguments go with a choice of processes: then all are listed, and chosen here.
   const { code, stdout, stderr } = chosen.code === 0 ? chosen : await context.launcher.run('ps', args);
   const [why = ''] = stderr.split('\n');
-  if (code !== 0) throw new Refusal('container-top-failed', { why: `ps: ${why || `status ${code}`}` });
+  if (code !== 0) throw embeddedError('container-top-failed', { why: `ps: ${why || `status ${code}`}` });
   const top = parseProcesses(stdout, new Set(pids));
   context.events.emit(container.record, 'top');
   return top;
@@ -34,7 +34,7 @@ export async function containerTop(
 function checkArguments(psArguments: string): void {
   for (const [, key = '', title = ''] of psArguments.matchAll(/\s+(\S*)=\s*(PID\S*)/g))
     if (key !== 'pid')
-      throw new Refusal('container-top-failed', { why: `specifying "${key}=${title}" is not allowed` });
+      throw embeddedError('container-top-failed', { why: `specifying "${key}=${title}" is not allowed` });
 }
 
 /** Reads the table that ps prints; of its lines those of the given processes, with the threads that may follow each. */
@@ -42,7 +42,7 @@ export function parseProcesses(output: string, pids: ReadonlySet<number>): Conta
   const [head = '', ...lines] = output.split('\n');
   const Titles = fieldsOf(head);
   const column = Titles.indexOf('PID');
-  if (column < 0) throw new Refusal('container-top-failed', { why: "Couldn't find PID field in ps output" });
+  if (column < 0) throw embeddedError('container-top-failed', { why: "Couldn't find PID field in ps output" });
   const Processes: string[][] = [];
   let isOurs = false;
   for (const line of lines) {

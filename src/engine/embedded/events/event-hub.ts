@@ -1,9 +1,10 @@
-import { type Clock, Unavailable } from '../../../base/index.ts';
+import type { Clock } from '../../../base/index.ts';
 import { timestampOfNanoseconds } from '../../../model/index.ts';
 import type { ContainerEvent } from '../../port/container.ts';
 import type { EngineMessage } from '../../port/local.ts';
 import type { ContainerRecord } from '../containers/record.ts';
 import type { EngineLog } from '../context.ts';
+import { embeddedError } from '../errors.ts';
 import { Listeners } from './listeners.ts';
 
 /** Events that one reader may be behind; a thousand containers that start and end at once make some thousands. */
@@ -80,7 +81,7 @@ export class EventHub {
     try {
       yield 'listening';
       while (!signal.aborted) {
-        if (isOverrun) throw new Unavailable('engine-events-lost');
+        if (isOverrun) throw embeddedError('engine-events-lost');
         const next = queue.shift();
         if (next !== undefined) yield next;
         else

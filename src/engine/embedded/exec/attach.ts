@@ -1,10 +1,10 @@
 import { constants } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Refusal, Unavailable } from '../../../base/index.ts';
 import type { OutputFrame, ProcessStream } from '../../port/exec.ts';
 import type { AttachOptions } from '../../port/local.ts';
 import type { Container } from '../containers/container.ts';
+import { embeddedError } from '../errors.ts';
 import { type LogPosition, logEnd } from '../logs/position.ts';
 import { type LogSource, readOutput } from '../logs/reader.ts';
 import { AttachedInput } from './attached-input.ts';
@@ -25,7 +25,7 @@ export function logSource(container: Container): LogSource {
 
 /** Sends the size of a container's terminal to its monitor; rows and columns. */
 export async function resizeContainer(container: Container, rows: number, columns: number): Promise<void> {
-  if (!container.isRunning) throw new Refusal('container-not-running', { id: container.record.id });
+  if (!container.isRunning) throw embeddedError('container-not-running', { id: container.record.id });
   if (container.record.create.Tty !== true) return;
   // The control file is a pipe that the monitor holds open; without one that reads, opening it must not block.
   await writeFile(join(container.bundle, 'ctl'), `1 ${rows} ${columns}\n`, {
@@ -47,7 +47,7 @@ export async function attachContainer(
   const { record } = container;
   const wantsOutput = options.stdout || options.stderr;
   const hasLog = record.log.driver !== 'none';
-  if (wantsOutput && !hasLog && options.logs) throw new Refusal('container-logs-unreadable');
+  if (wantsOutput && !hasLog && options.logs) throw embeddedError('container-logs-unreadable');
   // First of all: the run that goes on now is meant, also if it ends meanwhile.
   const run = new AttachedRun(container);
   const live = wantsOutput && !hasLog && options.stream ? new AttachedOutput(container, run) : undefined;
@@ -89,7 +89,7 @@ export async function attachContainer(
   }
   return {
     write: async (bytes) => {
-      if (input === undefined) throw new Unavailable('exec-input-closed');
+      if (input === undefined) throw embeddedError('exec-input-closed');
       await input.write(bytes);
     },
     endInput: () => input?.end(),
@@ -97,7 +97,7 @@ export async function attachContainer(
     resize: (rows, columns) => resizeContainer(container, rows, columns),
     close: () => {
       input?.end();
-      closing.abort(new Unavailable('exec-input-closed'));
+      closing.abort(embeddedError('exec-input-closed'));
       run.release();
       live?.close();
       reader.end();

@@ -1,7 +1,7 @@
 import type { Writable } from 'node:stream';
-import { Unavailable } from '../../../base/index.ts';
 import { type ChildProcess, spawn } from '../../../os/index.ts';
 import type { Container } from '../containers/container.ts';
+import { embeddedError } from '../errors.ts';
 import { TOOL_ENVIRONMENT } from '../host/command.ts';
 import type { AttachedRun } from './attached-run.ts';
 
@@ -40,11 +40,9 @@ export class AttachedInput {
   async write(bytes: Uint8Array): Promise<void> {
     const relay = await this.#ready();
     if (this.#failure !== undefined || relay.process.exitCode !== null)
-      throw new Unavailable('exec-input-closed', { cause: this.#failure });
+      throw embeddedError('exec-input-closed', { cause: this.#failure });
     await new Promise<void>((resolve, reject) => {
-      relay.stdin.write(bytes, (cause) =>
-        cause ? reject(new Unavailable('exec-input-closed', { cause })) : resolve(),
-      );
+      relay.stdin.write(bytes, (cause) => (cause ? reject(embeddedError('exec-input-closed', { cause })) : resolve()));
     });
   }
 
@@ -64,7 +62,7 @@ export class AttachedInput {
   async #connect(): Promise<Relay> {
     const container = this.#container;
     await container.until(() => container.isRunning || this.#run.hasEnded, this.#signal);
-    if (!container.isRunning) throw new Unavailable('exec-input-closed');
+    if (!container.isRunning) throw embeddedError('exec-input-closed');
     // In the bundle, since its path may be too long for the address of a socket.
     const relay = spawn('socat', ['UNIX-CONNECT:attach,type=5', `SYSTEM:"${RELAY}",nofork`], {
       cwd: container.bundle,

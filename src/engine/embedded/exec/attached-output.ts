@@ -1,8 +1,8 @@
 import type { Readable } from 'node:stream';
-import { Unavailable } from '../../../base/index.ts';
 import { type ChildProcessByStdio, spawn } from '../../../os/index.ts';
 import type { OutputFrame } from '../../port/exec.ts';
 import type { Container } from '../containers/container.ts';
+import { embeddedError } from '../errors.ts';
 import { TOOL_ENVIRONMENT } from '../host/command.ts';
 import type { AttachedRun } from './attached-run.ts';
 import { PacketDump } from './packet-dump.ts';
@@ -67,7 +67,7 @@ export class AttachedOutput {
     this.#text = relay.stderr[Symbol.asyncIterator]() as AsyncIterator<string>; // Text, by its encoding.
     while (!this.#isConnected) {
       if (await this.#read()) continue;
-      throw new Unavailable('engine-tool-failed', { tool: 'socat', why: 'the monitor took no client', cause: failure });
+      throw embeddedError('engine-tool-failed', { tool: 'socat', why: 'the monitor took no client', cause: failure });
     }
   }
 

@@ -1,13 +1,15 @@
 import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Refusal } from '../../../base/index.ts';
+import { RucheError } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
 import { killNow, readIfThere } from '../../../os/index.ts';
+import { engineError } from '../../errors.ts';
 import type { ExecCreate, ExecId, ExecInspect, ExecStream } from '../../port/exec.ts';
 import { readAccounts } from '../containers/accounts.ts';
 import { workingDirectory } from '../containers/bundle-files.ts';
 import type { Container } from '../containers/container.ts';
 import type { EngineContext } from '../context.ts';
+import { embeddedError } from '../errors.ts';
 import { processRights } from '../security/plan.ts';
 import { buildProcess } from '../spec/build.ts';
 import { mergeEnvironment } from '../spec/environment.ts';
@@ -52,10 +54,10 @@ export class ExecTable {
   }
 
   create(container: Container, create: ExecCreate): ExecId {
-    if (create.Cmd.length === 0) throw new Refusal('exec-no-command');
-    if (create.Privileged) throw new Refusal('container-field-not-built', { field: 'docker exec --privileged' });
-    if (!container.isRunning) throw new Refusal('container-not-running', { id: container.record.id });
-    if (container.isPaused) throw new Refusal('container-paused', { name: container.record.name });
+    if (create.Cmd.length === 0) throw embeddedError('exec-no-command');
+    if (create.Privileged) throw embeddedError('container-field-not-built', { field: 'docker exec --privileged' });
+    if (!container.isRunning) throw embeddedError('container-not-running', { id: container.record.id });
+    if (container.isPaused) throw engineError('container-paused', { name: container.record.name });
     this.#forgetOld();
     const id = Buffer.from(this.#context.random.bytes(32)).toString('hex') as ExecId;
     this.#execs.set(id, { id, container, create, isStarted: false, pid: 0, exitCode: null });
@@ -70,7 +72,7 @@ export class ExecTable {
     try {
       return (await this.#run(exec, false)).stream();
     } catch (cause) {
-      if (cause instanceof Refusal) return failedStream(cause.message);
+      if (cause instanceof RucheError) return failedStream(cause.message);
       throw cause;
     }
   }
@@ -111,7 +113,7 @@ export class ExecTable {
   async resize(id: ExecId, rows: number, columns: number): Promise<void> {
     const exec = this.#require(id);
     if (exec.exitCode !== null) return;
-    if (exec.session === undefined) throw new Refusal('container-not-running', { id: exec.container.record.id });
+    if (exec.session === undefined) throw embeddedError('container-not-running', { id: exec.container.record.id });
     await exec.session.resize(rows, columns);
   }
 
@@ -128,15 +130,15 @@ export class ExecTable {
 
   #require(id: ExecId): Exec {
     const exec = this.#execs.get(id);
-    if (exec === undefined) throw new Refusal('exec-unknown', { id });
+    if (exec === undefined) throw embeddedError('exec-unknown', { id });
     return exec;
   }
 
   #startable(id: ExecId): Exec {
     const exec = this.#require(id);
     const { container } = exec;
-    if (exec.isStarted) throw new Refusal('exec-started-already', { id });
-    if (!container.isRunning) throw new Refusal('container-not-running', { id: container.record.id });
+    if (exec.isStarted) throw embeddedError('exec-started-already', { id });
+    if (!container.isRunning) throw embeddedError('container-not-running', { id: container.record.id });
     return exec;
   }
 

@@ -1,8 +1,9 @@
 import { type FSWatcher, watch } from 'node:fs';
 import { join } from 'node:path';
-import { messageOf, Refusal, Unavailable } from '../../../base/index.ts';
+import { messageOf } from '../../../base/index.ts';
 import { type ChildProcess, identify, killNow, type ProcessIdentity, readIfThere, spawn } from '../../../os/index.ts';
 import type { ExecStream, OutputFrame } from '../../port/exec.ts';
+import { embeddedError } from '../errors.ts';
 import { runCommand, TOOL_ENVIRONMENT } from '../host/command.ts';
 import { runcMessage } from '../runtime/runc.ts';
 import { mergeOutput, splitFirstLine, withCarriageReturns } from './output.ts';
@@ -101,8 +102,7 @@ export class ExecSession {
     const path = await this.#terminal;
     if (path === undefined || this.#hasEnded) return;
     const { code, stderr } = await runCommand('stty', ['-F', path, 'rows', String(rows), 'cols', String(columns)]);
-    if (code !== 0 && !this.#hasEnded)
-      throw new Unavailable('engine-tool-failed', { tool: 'stty', why: stderr.trim() });
+    if (code !== 0 && !this.#hasEnded) throw embeddedError('engine-tool-failed', { tool: 'stty', why: stderr.trim() });
   }
 
   /** Ends the process: of `runc exec` alone the process inside would run on. What nobody has read yet is thrown away. */
@@ -170,9 +170,9 @@ export class ExecSession {
     await this.#terminal; // Typed before the terminal is raw, it would be echoed twice.
     const { stdin } = this.#child;
     if (!this.#options.stdin || stdin === null || stdin.destroyed || this.#hasEnded)
-      throw new Unavailable('exec-input-closed');
+      throw embeddedError('exec-input-closed');
     await new Promise<void>((resolve, reject) => {
-      stdin.write(bytes, (cause) => (cause ? reject(new Unavailable('exec-input-closed', { cause })) : resolve()));
+      stdin.write(bytes, (cause) => (cause ? reject(embeddedError('exec-input-closed', { cause })) : resolve()));
     });
   }
 
@@ -198,7 +198,7 @@ export class ExecSession {
       const late = Number(await readIfThere(join(directory, 'pid')));
       if (late > 0) return { pid: late, startTicks: '' };
       const why = isLate ? `runc had not started it after ${timeoutMs / 1000} s` : await this.#failure();
-      throw new Refusal('exec-failed', { why });
+      throw embeddedError('exec-failed', { why });
     } finally {
       clearTimeout(timer);
       this.#watcher.close();
@@ -236,7 +236,7 @@ export function failedStream(failure: string): ExecStream {
   return {
     output: output(),
     exitCode: Promise.resolve(NOT_RUN_EXIT_CODE),
-    write: () => Promise.reject(new Unavailable('exec-input-closed')),
+    write: () => Promise.reject(embeddedError('exec-input-closed')),
     endInput: () => undefined,
     resize: () => Promise.resolve(),
     close: () => undefined,

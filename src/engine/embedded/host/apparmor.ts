@@ -1,7 +1,7 @@
 import { rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Refusal, Unavailable } from '../../../base/index.ts';
 import { readIfThere } from '../../../os/index.ts';
+import { embeddedError } from '../errors.ts';
 import { runCommand } from './command.ts';
 
 const LOADED_PROFILES = '/sys/kernel/security/apparmor/profiles';
@@ -76,11 +76,11 @@ export async function defaultAppArmorProfile(
   const { name, textToLoad } = chooseProfile(kernelList, await readIfThere(path));
   if (textToLoad === undefined) return name;
   if (parserPath === undefined)
-    throw new Refusal('engine-tool-missing', { tool: 'apparmor_parser', package: 'apparmor' });
+    throw embeddedError('engine-tool-missing', { tool: 'apparmor_parser', package: 'apparmor' });
   const offered = `${path}.new`;
   await writeFile(offered, textToLoad, { mode: 0o600 });
   const { code, stderr } = await runCommand(parserPath, ['--skip-cache', '--replace', offered]);
-  if (code !== 0) throw new Unavailable('engine-tool-failed', { tool: 'apparmor_parser', why: stderr.trim() });
+  if (code !== 0) throw embeddedError('engine-tool-failed', { tool: 'apparmor_parser', why: stderr.trim() });
   // Under its last name it says that it is loaded.
   await rename(offered, path);
   return name;

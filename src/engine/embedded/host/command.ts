@@ -1,5 +1,5 @@
-import { Unavailable } from '../../../base/index.ts';
 import { ExecError, type ExecOptions, type ExecResult, exec } from '../../../os/index.ts';
+import { embeddedError } from '../errors.ts';
 
 /** runc and ip answer within milliseconds; a machine under heavy load still does within this. */
 export const DEFAULT_TIMEOUT_MS = 30_000;
@@ -26,6 +26,6 @@ export async function runCommand(
     return await exec(file, args, { env: TOOL_ENVIRONMENT, timeoutMs: DEFAULT_TIMEOUT_MS, ...options });
   } catch (cause) {
     if (!(cause instanceof ExecError)) throw cause;
-    throw new Unavailable('engine-tool-failed', { tool: file, why: cause.reason, cause });
+    throw embeddedError('engine-tool-failed', { tool: file, why: cause.reason, cause });
   }
 }

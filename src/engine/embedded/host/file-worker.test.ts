@@ -53,7 +53,7 @@ test('a failure ends its order, leaves what was done before, and names code and 
   ]);
   await expect(order).rejects.toMatchObject({
     code: 'engine-files-failed',
-    facts: { systemCode: 'ENOENT', path: at('none/second') },
+    params: { systemCode: 'ENOENT', path: at('none/second') },
   });
   expect(readdirSync(directory)).toEqual(['first']);
 });
@@ -63,7 +63,7 @@ test('a replacement that fails leaves the content before', async () => {
   // A directory in the draft's place can't be opened for writing.
   mkdirSync(at('.state.new'));
   const order = worker.perform([{ kind: 'replace', path: at('state'), text: 'after', syncsName: true }]);
-  await expect(order).rejects.toMatchObject({ facts: { systemCode: 'EISDIR' } });
+  await expect(order).rejects.toMatchObject({ params: { systemCode: 'EISDIR' } });
   expect(readFileSync(at('state'), 'utf8')).toBe('before');
 });
 
@@ -97,7 +97,7 @@ test('orders at once are all carried out, and share the syncs of a directory', a
   );
   expect(readdirSync(directory)).toHaveLength(50);
   await expect(worker.perform([{ kind: 'sync', path: at('none') }])).rejects.toMatchObject({
-    facts: { systemCode: 'ENOENT' },
+    params: { systemCode: 'ENOENT' },
   });
   await worker.perform([{ kind: 'sync', path: directory }]);
 });

@@ -1,5 +1,6 @@
-import { messageOf, Unavailable } from '../../../base/index.ts';
+import { messageOf } from '../../../base/index.ts';
 import { HelperSupervisor, startHelperThread } from '../../../os/index.ts';
+import { embeddedError } from '../errors.ts';
 
 /** One change of the file system. Steps of one order are carried out in turn; the first that fails ends the order. */
 export type FileStep =
@@ -55,10 +56,10 @@ export class FileWorker {
     // A daemon that has nothing to recover at startup does not need the thread yet.
     if (steps.length === 0) return;
     const failure = await this.#helper.call(steps).catch((cause: unknown) => {
-      throw new Unavailable('engine-tool-failed', { tool: 'the file worker', why: messageOf(cause) });
+      throw embeddedError('engine-tool-failed', { tool: 'the file worker', why: messageOf(cause) });
     });
     if (failure !== undefined)
-      throw new Unavailable('engine-files-failed', {
+      throw embeddedError('engine-files-failed', {
         path: failure.path,
         why: failure.message,
         systemCode: failure.code,

@@ -1,7 +1,7 @@
 import { access, readFile } from 'node:fs/promises';
 import { arch, cpus, hostname, release, totalmem } from 'node:os';
-import { Refusal } from '../../../base/index.ts';
 import { readBoot, readIfThere } from '../../../os/index.ts';
+import { embeddedError } from '../errors.ts';
 import { type Capability, parseCapabilityMask } from '../security/capabilities.ts';
 import { limitCeilings, parseLimits } from '../security/rlimits.ts';
 import { parseSeccompProfile, type SeccompProfile } from '../security/seccomp.ts';
@@ -38,7 +38,7 @@ export interface HostFacts {
   readonly runcVersion: string;
 }
 
-const SECCOMP_PATHS = ['/usr/share/containers/seccomp.json', '/etc/containers/seccomp.json'];
+const SECCOMP_PATHS = ['/usr/share/containers/seccomp.json', '/etc/containers/seccomp.json'] as const;
 const toolDirectories = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin'];
 
 async function findTool(name: string): Promise<string | undefined> {
@@ -55,7 +55,7 @@ async function findTool(name: string): Promise<string | undefined> {
 
 async function requireTool(name: string, packageName: string): Promise<string> {
   const path = await findTool(name);
-  if (path === undefined) throw new Refusal('engine-tool-missing', { tool: name, package: packageName });
+  if (path === undefined) throw embeddedError('engine-tool-missing', { tool: name, package: packageName });
   return path;
 }
 
@@ -65,7 +65,7 @@ async function readSeccomp(): Promise<SeccompProfile> {
     if (text !== undefined) return parseSeccompProfile(text, path);
   }
   // Containers without a filter would be a silent loss of security.
-  throw new Refusal('engine-tool-missing', { tool: SECCOMP_PATHS[0], package: 'golang-github-containers-common' });
+  throw embeddedError('engine-tool-missing', { tool: SECCOMP_PATHS[0], package: 'golang-github-containers-common' });
 }
 
 function cgroupMounts(mountInfo: string): { readonly version: 1 | 2; readonly mounts: string[] } {
@@ -81,12 +81,12 @@ function machineArchitecture(): 'amd64' | 'arm64' {
   const name = arch();
   if (name === 'x64') return 'amd64';
   if (name === 'arm64') return 'arm64';
-  throw new Refusal('engine-architecture-unsupported', { architecture: name });
+  throw embeddedError('engine-architecture-unsupported', { architecture: name });
 }
 
 /** Reads the machine; refuses with the way out when something that containers need is missing. */
 export async function readHostFacts(runDirectory: string, bootMark?: string): Promise<HostFacts> {
-  if (process.getuid?.() !== 0) throw new Refusal('engine-needs-root');
+  if (process.getuid?.() !== 0) throw embeddedError('engine-needs-root');
   const [runcPath, conmonPath, initPath] = await Promise.all([
     requireTool('runc', 'runc'),
     requireTool('conmon', 'conmon'),

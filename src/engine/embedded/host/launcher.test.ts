@@ -59,7 +59,10 @@ test('a program that hangs ends alone, with all that holds its output open; othe
   const other = shell('read line </dev/zero & sleep 0.3; kill $!; echo done');
   // The child of the shell outlives a kill of the shell alone and keeps both pipes open.
   const hanging = launcher.run('/bin/sh', ['-c', `sleep ${nap('61')} & wait`], 50);
-  await expect(hanging).rejects.toMatchObject({ code: 'engine-tool-failed', facts: { why: 'it did not end in time' } });
+  await expect(hanging).rejects.toMatchObject({
+    code: 'engine-tool-failed',
+    params: { why: 'it did not end in time' },
+  });
   await expect.poll(() => findByArgument(nap('61'))).toEqual([]);
   await expect(other).resolves.toMatchObject({ code: 0, stdout: 'done\n' });
 });

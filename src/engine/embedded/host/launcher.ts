@@ -1,4 +1,4 @@
-import { messageOf, Unavailable } from '../../../base/index.ts';
+import { messageOf } from '../../../base/index.ts';
 import {
   type ExecOptions,
   type ExecResult,
@@ -8,6 +8,7 @@ import {
   killNow,
   startHelperProcess,
 } from '../../../os/index.ts';
+import { embeddedError } from '../errors.ts';
 import { DEFAULT_TIMEOUT_MS, TOOL_ENVIRONMENT } from './command.ts';
 
 /**
@@ -73,7 +74,7 @@ export class Launcher {
   }
 
   /**
-   * As `runCommand`, each program in a process group of its own. Rejects with `Unavailable` when the program can't be started, does
+   * As `runCommand`, each program in a process group of its own. Rejects with a retryable `RucheError` when the program can't be started, does
    * not end in time (its group is killed then; other programs go on), or nobody can say.
    */
   run(
@@ -99,7 +100,7 @@ export class Launcher {
     try {
       return await this.#helper.call(request, timeoutMs + SLACK_MS);
     } catch (cause) {
-      throw new Unavailable('engine-tool-failed', { tool, why: messageOf(cause) });
+      throw embeddedError('engine-tool-failed', { tool, why: messageOf(cause) });
     }
   }
 }

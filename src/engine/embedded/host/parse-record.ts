@@ -1,11 +1,12 @@
-import { messageOf, Refusal } from '../../../base/index.ts';
+import { messageOf, type RucheError } from '../../../base/index.ts';
+import { embeddedError } from '../errors.ts';
 
 export const isObject = (value: unknown): value is Record<string, unknown> =>
   typeof value === 'object' && value !== null && !Array.isArray(value);
 
 /** What a record's reader throws of a record that is none. */
-export function damagedRecord(path: string, why: string): Refusal {
-  return new Refusal('engine-record-damaged', { path, why });
+export function damagedRecord(path: string, why: string): RucheError {
+  return embeddedError('engine-record-damaged', { path, why });
 }
 
 /**
@@ -21,6 +22,6 @@ export function parseRecord(text: string, path: string, version: number): Record
   }
   if (!isObject(parsed)) throw damagedRecord(path, 'it holds no object');
   if (Number.isInteger(parsed.version) && parsed.version !== version)
-    throw new Refusal('engine-record-version', { path, version: parsed.version });
+    throw embeddedError('engine-record-version', { path, version: String(parsed.version) });
   return parsed;
 }

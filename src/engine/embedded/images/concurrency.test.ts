@@ -2,7 +2,7 @@ import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { Refusal } from '../../../base/index.ts';
+import { RucheError } from '../../../base/index.ts';
 import { archiveOf } from './testing/archive.ts';
 import { never, once, testStore } from './testing/store.ts';
 
@@ -65,7 +65,8 @@ test('errors are refusals that say what to do, never plain ones', async () => {
       images.import(once(Buffer.alloc(0)), { platform: 'a/b/c/d', signal: never }),
     ]);
     expect(() => images.save(['nothere'], never)).toThrow('No such image: nothere:latest');
-    for (const outcome of outcomes) expect(outcome).toMatchObject({ status: 'rejected', reason: expect.any(Refusal) });
+    for (const outcome of outcomes)
+      expect(outcome).toMatchObject({ status: 'rejected', reason: expect.any(RucheError) });
   } finally {
     await store.remove();
   }

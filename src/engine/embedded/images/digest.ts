@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { Refusal } from '../../../base/index.ts';
+import { imageError } from './errors.ts';
 
 /** `sha256:` and 64 lower-case hex digits; the only algorithm that registries use in practice and that Ruche takes. */
 export type Digest = string & { readonly brand: 'Digest' };
@@ -13,7 +13,7 @@ export function isDigest(text: string): text is Digest {
 
 /** Reads a digest from a document; `where` names the document in the error. */
 export function parseDigest(text: string, where: string): Digest {
-  if (!isDigest(text)) throw new Refusal('image-document-invalid', { where, why: `${text} is not a sha256 digest` });
+  if (!isDigest(text)) throw imageError('image-document-invalid', { where, why: `${text} is not a sha256 digest` });
   return text;
 }
 

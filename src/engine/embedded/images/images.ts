@@ -1,9 +1,10 @@
-import { Refusal } from '../../../base/index.ts';
+import { RucheError } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
 import type { PullOptions } from '../../port/engine.ts';
 import type { ImageSource, ResolvedImage } from '../image-source.ts';
 import { type Digest, isDigest, shortId } from './digest.ts';
 import { hostPlatform, type Platform, parsePlatform, platformName, platformRank } from './documents/platform.ts';
+import { imageError } from './errors.ts';
 import { DEFAULT_LAYER_LIMITS } from './layers/limits.ts';
 import { type DistributionInspect, inspectDistribution } from './operations/distribution.ts';
 import { type Filters, listImages, prunable } from './operations/filters.ts';
@@ -116,7 +117,7 @@ export class Images implements ImageSource {
     const actual = this.#content.config(found.id);
     if (platformRank(actual, wanted) !== undefined) return;
     const names = { wanted: platformName(wanted), actual: platformName(actual) };
-    throw new Refusal('image-platform-mismatch', { name, ...names });
+    throw imageError('image-platform-mismatch', { name, ...names });
   }
 
   list(filters: Filters = new Map()): ImageSummary[] {
@@ -135,7 +136,7 @@ export class Images implements ImageSource {
   async tag(name: string, target: string): Promise<void> {
     const reference = parseReference(target);
     if (reference.digest !== undefined) {
-      throw new Refusal('image-tag-invalid', { text: 'refusing to create a tag with a digest reference' });
+      throw imageError('image-tag-invalid', { text: 'refusing to create a tag with a digest reference' });
     }
     const tagged = withDefaultTag(reference);
     const taggedAt = new Date(this.#options.clock.now()).toISOString();
@@ -185,7 +186,7 @@ export class Images implements ImageSource {
     try {
       return await this.#remove(id, true);
     } catch (error) {
-      if (error instanceof Refusal && error.code === 'image-unknown') return { removals: [], sizeBytes: 0 };
+      if (error instanceof RucheError && error.code === 'image-unknown') return { removals: [], sizeBytes: 0 };
       throw error;
     }
   }
@@ -222,7 +223,7 @@ export class Images implements ImageSource {
   /** Makes an image of one archive of files; its id. */
   async import(source: AsyncIterable<Buffer>, options: ImportOptions): Promise<string> {
     const name = options.reference === undefined ? undefined : withDefaultTag(parseReference(options.reference));
-    if (name?.digest !== undefined) throw new Refusal('image-tag-invalid', { text: 'cannot import digest reference' });
+    if (name?.digest !== undefined) throw imageError('image-tag-invalid', { text: 'cannot import digest reference' });
     const id = await importImage(this.#content, {
       source,
       name,

@@ -1,5 +1,6 @@
-import { Refusal } from '../../../base/index.ts';
+import type { RucheError } from '../../../base/index.ts';
 import { type Digest, isDigest } from './digest.ts';
+import { imageError } from './errors.ts';
 
 /** Names without a registry belong to it, as with Docker. */
 export const DEFAULT_DOMAIN = 'docker.io';
@@ -102,11 +103,11 @@ function splitDomain(name: string): { domain: string; path: string } {
     : { domain, path };
 }
 
-function invalid(text = 'invalid reference format'): Refusal {
-  return new Refusal('image-reference-invalid', { text });
+function invalid(text = 'invalid reference format'): RucheError {
+  return imageError('image-reference-invalid', { text });
 }
 
-function invalidDigest(digest: string): Refusal {
+function invalidDigest(digest: string): RucheError {
   if (/^sha256:[0-9a-fA-F]*$/.test(digest)) return invalid('invalid checksum digest length');
   return /^[A-Za-z][A-Za-z0-9+._-]*:[0-9a-fA-F]{32,}$/.test(digest)
     ? invalid('unsupported digest algorithm')

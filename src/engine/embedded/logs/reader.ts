@@ -1,8 +1,8 @@
 import { type FSWatcher, watch } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
-import { Refusal } from '../../../base/index.ts';
 import type { ContainerLogOptions, ContainerLogRecord } from '../../port/container.ts';
 import type { OutputFrame } from '../../port/exec.ts';
+import { embeddedError } from '../errors.ts';
 import { parseTimeNs } from '../spec/time.ts';
 import { isSameFile, type LogFile, type LogFileId, listLogFiles, openIfThere } from './files.ts';
 import { asWritten, LineJoiner } from './join.ts';
@@ -25,7 +25,7 @@ export interface LogSource {
 function timeOption(name: string, text: string | undefined): bigint | undefined {
   if (text === undefined || text === '' || text === '0') return undefined;
   const ns = parseTimeNs(text);
-  if (ns === undefined) throw new Refusal('container-log-option-invalid', { name, value: text });
+  if (ns === undefined) throw embeddedError('container-log-option-invalid', { name, value: text });
   return ns;
 }
 

@@ -1,8 +1,8 @@
 import { mkdir, readdir, readFile, rmdir, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { Unavailable } from '../../../base/index.ts';
 import { killNow, readIfThere } from '../../../os/index.ts';
+import { embeddedError } from '../errors.ts';
 import { isThere } from '../host/path-exists.ts';
 
 export interface CgroupOptions {
@@ -58,7 +58,7 @@ export class Cgroups {
   async freeze(id: string): Promise<void> {
     const directory = this.directory(id, 'freezer');
     if (directory === undefined)
-      throw new Unavailable('engine-tool-failed', { tool: 'the freezer', why: 'its control groups are not mounted' });
+      throw embeddedError('engine-tool-failed', { tool: 'the freezer', why: 'its control groups are not mounted' });
     const { file, frozen, seen, isFrozen } = FREEZERS[this.#options.version];
     for (let tries = 0; tries < FREEZE_TRIES; tries++) {
       // Once more each time: with version 1 a process that was just made may have been missed.
@@ -66,7 +66,7 @@ export class Cgroups {
       if (isFrozen.test((await readIfThere(join(directory, seen))) ?? '')) return;
       await delay(FREEZE_POLL_MS);
     }
-    throw new Unavailable('engine-tool-failed', { tool: 'the freezer', why: 'a process does not stand still' });
+    throw embeddedError('engine-tool-failed', { tool: 'the freezer', why: 'a process does not stand still' });
   }
 
   /** Lets them go on. With version 1 those of a frozen container do not end, killed or not, before that. */
@@ -104,8 +104,7 @@ export class Cgroups {
     }
     // A group that stays without processes harms nobody; it goes with the next removal.
     const left = [...new Set(pids)].join(', ');
-    if (left !== '')
-      throw new Unavailable('engine-tool-failed', { tool: 'kill', why: `processes do not end: ${left}` });
+    if (left !== '') throw embeddedError('engine-tool-failed', { tool: 'kill', why: `processes do not end: ${left}` });
   }
 
   /**

@@ -1,8 +1,8 @@
 import { constants } from 'node:fs';
 import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { setTimeout as rest } from 'node:timers/promises';
-import { Unavailable } from '../../../base/index.ts';
 import { nameOf } from '../../../os/index.ts';
+import { embeddedError } from '../errors.ts';
 import { DEFAULT_TIMEOUT_MS } from '../host/command.ts';
 
 /** The process that we wait for needs some tens of microseconds. */
@@ -12,7 +12,7 @@ const REST_MS = 1;
  * Lets the first process of a created container go, as `runc start` does by starting a runc of its own, which takes 15 to 20 ms: the process
  * has opened this FIFO for writing and becomes the container's program once somebody reads from it. Resolves when it has: a signal before that
  * would hit runc, which ends by some that the program handles or ignores. Gives false where nobody is there to be let go; runc has the words
- * for that. Rejects with `Unavailable` when a process that lives does not come to it in time.
+ * for that. Rejects with a retryable `RucheError` when a process that lives does not come to it in time.
  */
 export async function letGo(fifo: string, pid: number, timeoutMs = DEFAULT_TIMEOUT_MS): Promise<boolean> {
   // Before the FIFO is opened, which is all that a process needs that waits already.
@@ -27,7 +27,7 @@ export async function letGo(fifo: string, pid: number, timeoutMs = DEFAULT_TIMEO
       if (await hasWritten(file)) break;
       if (!isAlive) return false;
       if (performance.now() > deadline)
-        throw new Unavailable('engine-tool-failed', { tool: 'runc', why: `process ${pid} does not begin its program` });
+        throw embeddedError('engine-tool-failed', { tool: 'runc', why: `process ${pid} does not begin its program` });
     }
   } finally {
     await file.close();

@@ -1,7 +1,7 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Unavailable } from '../../../base/index.ts';
 import { type ExecResult, findByArguments, killNow, nameOf } from '../../../os/index.ts';
+import { embeddedError } from '../errors.ts';
 import type { Launcher } from '../host/launcher.ts';
 import { letGo } from './exec-fifo.ts';
 
@@ -61,14 +61,14 @@ export class Runc {
     if (code === 0) return true;
     const why = runcMessage(stderr);
     if (/not running|already finished|does not exist|no such process/i.test(why)) return false;
-    throw new Unavailable('engine-tool-failed', { tool: 'runc kill', why });
+    throw embeddedError('engine-tool-failed', { tool: 'runc kill', why });
   }
 
   /** Ends what is left of a container (process, cgroup, state). One that runc does not know is what was wanted. */
   async delete(id: string): Promise<void> {
     const { code, stderr } = await this.#run(['delete', '--force', id]);
     if (code !== 0 && !/does not exist/.test(stderr))
-      throw new Unavailable('engine-tool-failed', { tool: 'runc delete', why: runcMessage(stderr) });
+      throw embeddedError('engine-tool-failed', { tool: 'runc delete', why: runcMessage(stderr) });
     // runc killed in the middle of a create leaves a directory that it does not count as a container.
     await this.forget(id);
   }
@@ -83,7 +83,7 @@ export class Runc {
     const { code, stdout, stderr } = await this.#run(['state', id]);
     if (code !== 0) {
       if (/does not exist/.test(stderr)) return undefined;
-      throw new Unavailable('engine-tool-failed', { tool: 'runc state', why: runcMessage(stderr) });
+      throw embeddedError('engine-tool-failed', { tool: 'runc state', why: runcMessage(stderr) });
     }
     const { status, pid } = JSON.parse(stdout) as { status: string; pid: number }; // runc's own document.
     // By the FIFO alone, which a daemon that was killed as it let the process go has left: until then the process bears runc's name.

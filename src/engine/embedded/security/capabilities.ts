@@ -1,4 +1,4 @@
-import { Refusal } from '../../../base/index.ts';
+import { embeddedError } from '../errors.ts';
 
 /** All capabilities of Linux, by their bit in `/proc/PID/status`. */
 export const allCapabilities = [
@@ -75,7 +75,7 @@ function canonical(name: string, side: string): Capability | 'ALL' {
   if (upper === 'ALL') return 'ALL';
   const full = upper.startsWith('CAP_') ? upper : `CAP_${upper}`;
   const known = allCapabilities.find((capability) => capability === full);
-  if (known === undefined) throw new Refusal('container-capability-unknown', { side, name });
+  if (known === undefined) throw embeddedError('container-capability-unknown', { side, name });
   return known;
 }
 
@@ -92,7 +92,7 @@ export function resolveCapabilities(
   const adds = add.map((name) => canonical(name, 'CapAdd'));
   const drops = drop.map((name) => canonical(name, 'CapDrop'));
   for (const name of adds) {
-    if (name !== 'ALL' && !available.has(name)) throw new Refusal('container-capability-not-permitted', { name });
+    if (name !== 'ALL' && !available.has(name)) throw embeddedError('container-capability-not-permitted', { name });
   }
   const isWanted = (capability: Capability): boolean => {
     if (adds.includes('ALL')) return !drops.includes(capability);

@@ -1,4 +1,4 @@
-import { Refusal } from '../../../base/index.ts';
+import { embeddedError } from '../errors.ts';
 
 /** What `HostConfig.SecurityOpt` asks for. */
 export interface SecurityOptions {
@@ -28,7 +28,7 @@ export function parseSecurityOptions(options: readonly string[]): SecurityOption
       };
     else if (name === 'apparmor' && value) parsed = { ...parsed, appArmorProfile: value };
     else if (name === 'label' && value === 'disable') continue;
-    else throw new Refusal('container-security-option-invalid', { option });
+    else throw embeddedError('container-security-option-invalid', { option });
   }
   return parsed;
 }

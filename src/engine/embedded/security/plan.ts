@@ -1,5 +1,5 @@
-import { Refusal } from '../../../base/index.ts';
 import type { ContainerCreate } from '../../port/container.ts';
+import { embeddedError } from '../errors.ts';
 import type { HostFacts } from '../host/host-info.ts';
 import type { ContainerPlan } from '../spec/build.ts';
 import { resolveCapabilities } from './capabilities.ts';
@@ -40,7 +40,7 @@ export function securityPlan(
         : undefined;
   const oomScoreAdj = Number(config.OomScoreAdj ?? 0);
   if (oomScoreAdj < -1000 || oomScoreAdj > 1000)
-    throw new Refusal('container-resources-invalid', {
+    throw embeddedError('container-resources-invalid', {
       why: `Invalid value ${oomScoreAdj}, range for oom score adj is [-1000, 1000]`,
     });
   return {

@@ -1,4 +1,4 @@
-import { Refusal } from '../../../base/index.ts';
+import { embeddedError } from '../errors.ts';
 import type { OciRlimit } from '../spec/oci.ts';
 
 /** Names as Docker takes them, with the line of `/proc/self/limits` that shows each. */
@@ -60,11 +60,11 @@ interface Ulimit {
 export function resolveUlimits(ulimits: readonly Ulimit[], ceilings: ReadonlyMap<string, bigint>): OciRlimit[] {
   return ulimits.map(({ Name = '', Soft = 0, Hard = 0 }) => {
     if (resources[Name] === undefined)
-      throw new Refusal('container-ulimit-invalid', { name: Name, why: 'there is no such limit' });
+      throw embeddedError('container-ulimit-invalid', { name: Name, why: 'there is no such limit' });
     const unsigned = (value: number | bigint): bigint => (BigInt(value) < 0n ? UNLIMITED : BigInt(value));
     const lower = (value: bigint): bigint => lesser(value, ceilings.get(Name) ?? UNLIMITED);
     if (unsigned(Soft) > unsigned(Hard))
-      throw new Refusal('container-ulimit-invalid', {
+      throw embeddedError('container-ulimit-invalid', {
         name: Name,
         why: `ulimit soft limit must be less than or equal to hard limit: ${Soft} > ${Hard}`,
       });

@@ -1,4 +1,5 @@
-import { Refusal } from '../../../base/index.ts';
+import type { RucheError } from '../../../base/index.ts';
+import { embeddedError } from '../errors.ts';
 import type { OciSeccomp, OciSeccompRule } from '../spec/oci.ts';
 import type { Capability } from './capabilities.ts';
 
@@ -154,7 +155,7 @@ export function resolveDefaultSeccomp(profile: SeccompProfile, target: SeccompTa
 
 /** Reads a profile in Docker's format, as `docker --security-opt seccomp=FILE` sends its content. */
 export function parseSeccompProfile(text: string, where: string): SeccompProfile {
-  const refuse = (why: string): Refusal => new Refusal('container-seccomp-invalid', { where, why });
+  const refuse = (why: string): RucheError => embeddedError('container-seccomp-invalid', { where, why });
   let profile: unknown;
   try {
     profile = JSON.parse(text);

@@ -1,6 +1,6 @@
-import { Refusal } from '../../../base/index.ts';
 import type { Mount } from '../../../model/index.ts';
 import type { ContainerCreate } from '../../port/container.ts';
+import { embeddedError } from '../errors.ts';
 import { checkDriverOptions } from '../volumes/driver-options.ts';
 import { checkVolumeName } from '../volumes/volume-record.ts';
 
@@ -37,7 +37,7 @@ const tmpfsOption =
 const TMPFS_DEFAULTS = ['noexec', 'nosuid', 'nodev'];
 
 function refuseMount(type: string, why: string): never {
-  throw new Refusal('container-mount-invalid', { type, why });
+  throw embeddedError('container-mount-invalid', { type, why });
 }
 
 function cleanTarget(type: string, target: string): string {
@@ -90,7 +90,7 @@ function fromMount(mount: Mount): MountRequest {
       const driverOptions = options.DriverConfig?.Options ?? {};
       checkDriverOptions(source, driverOptions);
       if ((options.Subpath ?? '') !== '')
-        throw new Refusal('container-field-not-built', { field: '--mount volume-subpath' });
+        throw embeddedError('container-field-not-built', { field: '--mount volume-subpath' });
       return {
         kind: 'volume',
         ...(source === '' ? {} : { name: source }),
@@ -115,14 +115,14 @@ function fromMount(mount: Mount): MountRequest {
       };
     }
     default:
-      throw new Refusal('container-field-not-built', { field: `--mount type=${type}` });
+      throw embeddedError('container-field-not-built', { field: `--mount type=${type}` });
   }
 }
 
 /** `source:target[:options]`; a source that is no path names a volume. As in Docker, a missing directory of the host is made. */
 function fromBind(bind: string): MountRequest {
   const [first = '', second, third = '', ...rest] = bind.split(':');
-  if (rest.length > 0 || first === '') throw new Refusal('container-bind-invalid', { bind });
+  if (rest.length > 0 || first === '') throw embeddedError('container-bind-invalid', { bind });
   const target = cleanTarget('bind', second ?? first);
   let readOnly = false;
   let copy = true;
@@ -132,7 +132,7 @@ function fromBind(bind: string): MountRequest {
     else if (option === 'rw' || option === 'z' || option === 'Z') continue;
     else if (option === 'nocopy') copy = false;
     else if (propagations.includes(option)) propagation = option;
-    else throw new Refusal('container-bind-invalid', { bind });
+    else throw embeddedError('container-bind-invalid', { bind });
   }
   if (second === undefined) return { kind: 'volume', target, readOnly, copy, labels: {}, options: {} };
   if (!first.startsWith('/')) {
@@ -170,7 +170,7 @@ export function mountRequests(create: ContainerCreate, imageVolumes: readonly st
   ];
   const targets = new Set<string>();
   for (const { target } of requests) {
-    if (targets.has(target)) throw new Refusal('container-mount-duplicate', { target });
+    if (targets.has(target)) throw embeddedError('container-mount-duplicate', { target });
     targets.add(target);
   }
   for (const declared of [...Object.keys(create.Volumes ?? {}), ...imageVolumes]) {

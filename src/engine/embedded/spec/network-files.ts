@@ -1,5 +1,5 @@
-import { Refusal } from '../../../base/index.ts';
 import { isLoopbackAddress } from '../../../model/index.ts';
+import { embeddedError } from '../errors.ts';
 
 /** The three files that the engine writes for each container and mounts over the image's own. */
 export interface NetworkFiles {
@@ -34,9 +34,9 @@ const localLines = [
 function hostLine(entry: string): string {
   // The first colon or equals sign separates: names hold neither, IPv6 addresses hold colons.
   const [, names, address] = /^([^:=]+)[:=](.+)$/.exec(entry) ?? [];
-  if (address === 'host-gateway') throw new Refusal('container-host-gateway', { entry });
+  if (address === 'host-gateway') throw embeddedError('container-host-gateway', { entry });
   if (names === undefined || address === undefined || !/^[0-9a-fA-F.:%]+$/.test(address.replace(/^\[(.*)\]$/, '$1')))
-    throw new Refusal('container-host-entry-invalid', { entry });
+    throw embeddedError('container-host-entry-invalid', { entry });
   return `${address.replace(/^\[(.*)\]$/, '$1')}\t${names}`;
 }
 

@@ -1,5 +1,5 @@
-import { Refusal } from '../../../base/index.ts';
 import type { HostConfig } from '../../port/container.ts';
+import { embeddedError } from '../errors.ts';
 import { deviceRules } from '../security/paths.ts';
 import type { OciResources } from './oci.ts';
 
@@ -25,7 +25,7 @@ export function resolveResources(config: HostConfig, host: ResourceHost): OciRes
   const nanoCpus = Number(config.NanoCpus ?? 0);
   const pids = Number(config.PidsLimit ?? 0);
   const refuse = (why: string): never => {
-    throw new Refusal('container-resources-invalid', { why });
+    throw embeddedError('container-resources-invalid', { why });
   };
   if (limit !== 0 && limit < MIN_MEMORY_BYTES) refuse('Minimum memory limit allowed is 6MB');
   if (swap > 0 && limit === 0) refuse('You should always set the Memory limit when using Memoryswap limit, see usage');

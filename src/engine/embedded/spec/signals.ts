@@ -1,4 +1,4 @@
-import { Refusal } from '../../../base/index.ts';
+import { embeddedError } from '../errors.ts';
 
 /** Linux signal numbers (x86 and ARM). */
 const numbers: Readonly<Record<string, number>> = {
@@ -54,6 +54,6 @@ export function parseSignal(text: string): number {
         : 64 - Number(realTime[2])
       : numbers[name];
   if (number === undefined || number < 1 || number > MAX_SIGNAL)
-    throw new Refusal('container-signal-invalid', { signal: text });
+    throw embeddedError('container-signal-invalid', { signal: text });
   return number;
 }

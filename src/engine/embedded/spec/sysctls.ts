@@ -1,4 +1,4 @@
-import { Refusal } from '../../../base/index.ts';
+import { embeddedError } from '../errors.ts';
 
 /** Kernel settings that belong to the container's own IPC namespace. */
 const ipc = new Set([
@@ -26,7 +26,7 @@ export function resolveSysctls(
   for (const name of Object.keys(asked)) {
     const isOwn = ipc.has(name) || name.startsWith('fs.mqueue.') || (name.startsWith('net.') && hasOwnNetwork);
     if (!isOwn || !/^[a-zA-Z0-9_./-]+$/.test(name) || name.includes('..'))
-      throw new Refusal('container-sysctl-invalid', { name });
+      throw embeddedError('container-sysctl-invalid', { name });
   }
   return { ...(hasOwnNetwork ? networkDefaults : {}), ...asked };
 }

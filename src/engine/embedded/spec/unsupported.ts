@@ -1,5 +1,5 @@
-import { Refusal } from '../../../base/index.ts';
 import type { ContainerCreate, HostConfig } from '../../port/container.ts';
+import { embeddedError } from '../errors.ts';
 
 /** Fields of `HostConfig` that are built. */
 const built = new Set([
@@ -105,7 +105,7 @@ function isNothing(value: unknown): boolean {
 export function refuseField(field: string, value: unknown): never {
   const word = typeof value === 'string' || typeof value === 'number' ? ` ${value}` : '';
   const option = options[field];
-  throw new Refusal('container-field-not-built', {
+  throw embeddedError('container-field-not-built', {
     field: option === undefined ? `${field}${word}` : `${option}${word} (${field})`,
   });
 }
@@ -122,7 +122,8 @@ export function refuseUnbuilt(create: ContainerCreate, hasNamespace: boolean): v
 
 function refuseHostConfig(config: HostConfig, hasNamespace: boolean): void {
   const restart = config.RestartPolicy?.Name ?? '';
-  if (config.AutoRemove === true && !['', 'no'].includes(restart)) throw new Refusal('container-auto-remove-restarts');
+  if (config.AutoRemove === true && !['', 'no'].includes(restart))
+    throw embeddedError('container-auto-remove-restarts');
   for (const [field, value] of Object.entries(config)) {
     // Who made the namespace leads the ports there.
     if (hasNamespace && field === 'PortBindings') continue;

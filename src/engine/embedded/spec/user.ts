@@ -1,4 +1,4 @@
-import { Refusal } from '../../../base/index.ts';
+import { embeddedError } from '../errors.ts';
 
 /** Whom a container's process runs as. */
 export interface ResolvedUser {
@@ -38,7 +38,7 @@ export function resolveUser(user: string, groups: readonly string[], accounts: A
   const entry = passwd.find((row) => row[0] === wanted) ?? passwd.find((row) => row[2] === wanted);
   const uid = numeric(entry?.[2] ?? wanted);
   if (uid === undefined)
-    throw new Refusal('container-user-unknown', {
+    throw embeddedError('container-user-unknown', {
       why: /^\d+$/.test(wanted)
         ? `uids and gids must be in range 0-${MAX_ID}`
         : `unable to find user ${wanted}: no matching entries in passwd file`,
@@ -47,7 +47,7 @@ export function resolveUser(user: string, groups: readonly string[], accounts: A
   const gidOf = (group: string): number => {
     const gid = numeric(groupRows.find((row) => row[0] === group)?.[2] ?? group);
     if (gid === undefined)
-      throw new Refusal('container-user-unknown', {
+      throw embeddedError('container-user-unknown', {
         why: `unable to find group ${group}: no matching entries in group file`,
       });
     return gid;

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Unavailable } from '../../../base/index.ts';
+import { isRetryable } from '../../../base/index.ts';
 import { copyFailure } from './copy-failure.ts';
 
 const target = { name: 'data', directory: '/var/lib/ruche/volumes', isDevice: false };
@@ -9,7 +9,7 @@ test.each([
   "cp: cannot create directory '/v/d': Disk quota exceeded",
 ])('a full disk passes: %s', (why) => {
   const failure = copyFailure(why, target);
-  expect(failure).toBeInstanceOf(Unavailable);
+  expect(failure).toSatisfy(isRetryable);
   expect(failure).toMatchObject({ code: 'volume-disk-full', kind: 'unavailable' });
   expect(failure.message).toContain('/var/lib/ruche/volumes');
 });
@@ -20,7 +20,7 @@ test.each([
   ["cp: cannot stat 'merged/data/.': Not a directory", false],
 ])('all else is final: %s', (why, isDevice) => {
   const failure = copyFailure(why, { ...target, isDevice });
-  expect(failure).not.toBeInstanceOf(Unavailable);
+  expect(failure).not.toSatisfy(isRetryable);
   expect(failure).toMatchObject({ code: 'volume-copy-failed', kind: 'internal' });
   expect(failure.message).toContain(why);
 });

@@ -1,5 +1,5 @@
 import { isIP } from 'node:net';
-import { Refusal } from '../../../base/index.ts';
+import { volumeError } from './errors.ts';
 
 /** What else must be given with an option of the local driver. */
 const required: Readonly<Record<string, readonly string[]>> = {
@@ -13,12 +13,12 @@ const remote = new Set(['nfs', 'nfs4', 'cifs', 'smb3']);
 /** Refuses options that the local driver does not have, in Docker's words. A limit in bytes needs quotas of the disk, which are not built. */
 export function checkDriverOptions(name: string, options: Readonly<Record<string, string>>): void {
   for (const option of Object.keys(options)) {
-    if (option === 'size') throw new Refusal('volume-size-option', { name });
-    if (required[option] === undefined) throw new Refusal('volume-option-unknown', { name, option });
+    if (option === 'size') throw volumeError('volume-size-option', { name });
+    if (required[option] === undefined) throw volumeError('volume-option-unknown', { name, option });
   }
   for (const option of Object.keys(options)) {
     const missing = required[option]?.find((other) => !(other in options));
-    if (missing !== undefined) throw new Refusal('volume-option-missing', { name, option: missing });
+    if (missing !== undefined) throw volumeError('volume-option-missing', { name, option: missing });
   }
 }
 

@@ -1,6 +1,6 @@
-import { Refusal } from '../../../base/index.ts';
 import type { EngineFilters } from '../../port/volumes.ts';
 import { flagOf, hasLabel } from '../filters.ts';
+import { volumeError } from './errors.ts';
 import { ANONYMOUS_LABEL, isMounted, type VolumeRecord } from './volume-record.ts';
 
 const LIST_FILTERS = ['dangling', 'driver', 'label', 'name'];
@@ -46,9 +46,9 @@ function matches(text: string, pattern: string): boolean {
 function flagIn(filters: EngineFilters, key: string): boolean | undefined {
   const flag = flagOf(filters.get(key));
   if (flag !== 'invalid') return flag;
-  throw new Refusal('volume-filter-invalid', { key, value: filters.get(key)?.join(' ') });
+  throw volumeError('volume-filter-invalid', { key, value: filters.get(key)?.join(' ') ?? '' });
 }
 
 function checkNames(filters: EngineFilters, known: readonly string[]): void {
-  for (const key of filters.keys()) if (!known.includes(key)) throw new Refusal('volume-filter-unknown', { key });
+  for (const key of filters.keys()) if (!known.includes(key)) throw volumeError('volume-filter-unknown', { key });
 }

@@ -1,9 +1,10 @@
 import { lookup } from 'node:dns/promises';
 import { mkdir, readFile } from 'node:fs/promises';
-import { Refusal, Unavailable } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
+import { embeddedError } from '../errors.ts';
 import type { Launcher } from '../host/launcher.ts';
 import { mountArguments, nameToResolve } from './driver-options.ts';
+import { volumeError } from './errors.ts';
 import { isMounted } from './volume-record.ts';
 import type { VolumeStore } from './volume-store.ts';
 
@@ -76,7 +77,7 @@ export class VolumeMounts {
 
   async #mountNow(name: string, options: Readonly<Record<string, string>>): Promise<void> {
     const target = this.#store.path(name);
-    const failed = (why: string, cause?: unknown) => new Refusal('volume-mount-failed', { name, target, why, cause });
+    const failed = (why: string, cause?: unknown) => volumeError('volume-mount-failed', { target, why, cause });
     const hostName = nameToResolve(options);
     let address: string | undefined;
     try {
@@ -112,7 +113,7 @@ export class VolumeMounts {
 
   async #tool(tool: string, args: readonly string[]): Promise<void> {
     const { code, stderr } = await this.#launcher.run(tool, args, MOUNT_TIMEOUT_MS);
-    if (code !== 0) throw new Unavailable('engine-tool-failed', { tool, why: stderr.trim() });
+    if (code !== 0) throw embeddedError('engine-tool-failed', { tool, why: stderr.trim() });
   }
 }
 

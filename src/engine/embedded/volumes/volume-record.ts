@@ -1,6 +1,6 @@
-import { Refusal } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
 import { damagedRecord, isObject, parseRecord } from '../host/parse-record.ts';
+import { volumeError } from './errors.ts';
 
 /** Format of `volume.json`. Readers take this version; the first release has no other. */
 export const VOLUME_VERSION = 1;
@@ -40,9 +40,9 @@ const isTextMap = (value: unknown): boolean =>
 
 /** Refuses what can't be a volume's name, in Docker's words. */
 export function checkVolumeName(name: string): void {
-  if (name.length === 1) throw new Refusal('volume-name-short', { name });
-  if (name.length > 255) throw new Refusal('volume-name-long', { name: `${name.slice(0, 32)}…` });
-  if (!NAME.test(name)) throw new Refusal('volume-name-invalid', { name });
+  if (name.length === 1) throw volumeError('volume-name-short', { name });
+  if (name.length > 255) throw volumeError('volume-name-long', { name: `${name.slice(0, 32)}…` });
+  if (!NAME.test(name)) throw volumeError('volume-name-invalid', { name });
 }
 
 /** Whether a container would have to mount something to reach the content. */

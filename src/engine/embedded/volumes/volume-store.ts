@@ -1,12 +1,14 @@
 import { createHash } from 'node:crypto';
 import { mkdir, readdir, rename, rm, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Clock, messageOf, Refusal, Unavailable } from '../../../base/index.ts';
+import { type Clock, messageOf, RucheError } from '../../../base/index.ts';
 import { type ContainerId, timestamp } from '../../../model/index.ts';
 import { readIfThere, replaceFile, syncDirectory } from '../../../os/index.ts';
+import { embeddedError } from '../errors.ts';
 import { runCommand } from '../host/command.ts';
 import { TurnQueue } from '../host/serial-queue.ts';
 import { copyFailure } from './copy-failure.ts';
+import { volumeError } from './errors.ts';
 import { decodeVolumeRecord, isMounted, VOLUME_VERSION, type VolumeRecord } from './volume-record.ts';
 
 /** No volume's name begins so. */
@@ -65,7 +67,7 @@ export class VolumeStore {
       const text = await readIfThere(path);
       if (text !== undefined) this.#volumes.set(name, decodeVolumeRecord(text, name, path));
     } catch (cause) {
-      if (cause instanceof Refusal && cause.code === 'engine-record-version') throw cause;
+      if (cause instanceof RucheError && cause.code === 'engine-record-version') throw cause;
       // The content stays; a volume that is made again under this name has it.
       this.#warn({ path, cause }, 'volume record unreadable');
     }
@@ -120,8 +122,8 @@ export class VolumeStore {
       await this.#write(record);
       await syncDirectory(this.#directory);
     } catch (cause) {
-      const systemCode = cause instanceof Error && 'code' in cause ? cause.code : undefined;
-      throw new Unavailable('engine-files-failed', { path, why: messageOf(cause), systemCode, cause });
+      const systemCode = cause instanceof Error && 'code' in cause ? String(cause.code) : undefined;
+      throw embeddedError('engine-files-failed', { path, why: messageOf(cause), systemCode, cause });
     }
   }
 
@@ -229,7 +231,7 @@ export class VolumeStore {
       await rmdir(this.path(name));
     } catch (cause) {
       if (cause instanceof Error && 'code' in cause && cause.code === 'ENOENT') return;
-      throw new Refusal('volume-still-mounted', { name, path: this.path(name), cause });
+      throw volumeError('volume-still-mounted', { name, path: this.path(name), cause });
     }
   }
 

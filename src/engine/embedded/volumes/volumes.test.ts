@@ -188,7 +188,12 @@ test('a device that can’t be mounted fails the start for good: its task is rep
   const volumes = await open();
   await volumes.create({ ...named('share'), options: { type: 'none', o: 'bind', device: '/nowhere' } });
   const begun = volumes.begin({ id: one, mounts: [mounted('share')] });
-  await expect(begun).rejects.toMatchObject({ name: 'Refusal', code: 'volume-mount-failed', kind: 'internal' });
+  await expect(begun).rejects.toMatchObject({
+    name: 'RucheError',
+    retryable: false,
+    code: 'volume-mount-failed',
+    kind: 'internal',
+  });
 });
 
 test('why a device can’t be mounted is told in one line, as tables need it', async () => {

@@ -1,5 +1,4 @@
 import type { Clock, Random } from '../../../base/index.ts';
-import { Refusal } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
 import type { EngineFilters, LocalVolume, LocalVolumes, VolumeCreate, VolumeMessage } from '../../port/volumes.ts';
 import type { EngineLog } from '../context.ts';
@@ -7,6 +6,7 @@ import { Listeners } from '../events/listeners.ts';
 import type { Launcher } from '../host/launcher.ts';
 import { treeSizes } from '../host/tree-size.ts';
 import { checkDriverOptions } from './driver-options.ts';
+import { volumeError } from './errors.ts';
 import type { ResolvedMount } from './resolved-mount.ts';
 import { listFilter, pruneFilter } from './volume-filters.ts';
 import { VolumeMounts } from './volume-mounts.ts';
@@ -143,7 +143,7 @@ export class Volumes implements LocalVolumes {
 
   async create({ name: asked, driver, options, labels }: VolumeCreate): Promise<LocalVolume> {
     const name = asked === '' ? this.#newName() : asked;
-    if (driver !== '' && driver !== 'local') throw new Refusal('volume-driver-unknown', { name, driver });
+    if (driver !== '' && driver !== 'local') throw volumeError('volume-driver-unknown', { name, driver });
     checkVolumeName(name);
     checkDriverOptions(name, options);
     const all = asked === '' ? { ...labels, [ANONYMOUS_LABEL]: '' } : labels;
@@ -157,7 +157,7 @@ export class Volumes implements LocalVolumes {
     this.#require(name);
     const isGone = await this.#store.removeUnless(name, () => {
       const containers = this.#store.holders(name);
-      if (containers.length > 0) throw new Refusal('volume-in-use', { name, containers: containers.join(', ') });
+      if (containers.length > 0) throw volumeError('volume-in-use', { name, containers: containers.join(', ') });
       return false;
     });
     if (isGone) this.#tell('destroy', name, { driver: 'local' });
@@ -205,7 +205,7 @@ export class Volumes implements LocalVolumes {
 
   #require(name: string): VolumeRecord {
     const record = this.#store.find(name);
-    if (record === undefined) throw new Refusal('volume-unknown', { name });
+    if (record === undefined) throw volumeError('volume-unknown', { name });
     return record;
   }
 

@@ -1,4 +1,4 @@
-import { Refusal } from '../../../base/index.ts';
+import { RucheError } from '../../../base/index.ts';
 import type { Assignments, Fence } from '../../../rpc/index.ts';
 import { type AssignmentContent, contentParts, halved } from './chunks.ts';
 
@@ -78,5 +78,5 @@ function message({ kind, fence, appliesTo, set, parts, sent }: Underway, content
 }
 
 function isTooLarge(error: unknown): boolean {
-  return error instanceof Refusal && error.code === 'message-too-large';
+  return error instanceof RucheError && error.code === 'message-too-large';
 }

@@ -1,8 +1,8 @@
-import { type Cancel, type Clock, Unavailable } from '../../../base/index.ts';
+import type { Cancel, Clock, RucheError } from '../../../base/index.ts';
 import type { NetworkId, Node, NodeId } from '../../../model/index.ts';
 import type { ManagerLog } from '../../../replication/index.ts';
 import type { NetworksChange } from '../../../rpc/index.ts';
-import type { View } from '../../../store/index.ts';
+import { storeError, type View } from '../../../store/index.ts';
 import type { Session } from '../sessions/session.ts';
 
 /** So long a change waits for a node that is up and does not confirm it, ms: a daemon may restart meanwhile, also on a busy machine. */
@@ -24,7 +24,7 @@ interface Wait {
   /** Unknown before this manager shows the change itself. */
   missing: Set<NodeId> | undefined;
   readonly resolve: (index: number) => void;
-  readonly reject: (why: Unavailable) => void;
+  readonly reject: (why: RucheError) => void;
   readonly cancelAlarm: Cancel;
 }
 
@@ -84,7 +84,7 @@ export class Confirmations {
   clear(): void {
     for (const wait of this.#waits) {
       wait.cancelAlarm();
-      wait.reject(new Unavailable('no-leader'));
+      wait.reject(storeError('no-leader'));
     }
     this.#waits.clear();
     this.#lost.clear();
@@ -123,7 +123,7 @@ export class Confirmations {
     this.#waits.delete(wait);
     if (wait.missing === undefined) {
       // This manager lags behind.
-      wait.reject(new Unavailable('no-leader'));
+      wait.reject(storeError('no-leader'));
       return;
     }
     const nodes = [...wait.missing];

@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest';
-import { ManualClock, Unavailable } from '../../../base/index.ts';
+import { ManualClock } from '../../../base/index.ts';
 import type { NetworkId, Node, NodeId, Task } from '../../../model/index.ts';
 import { MemoryLog, settle } from '../../../replication/testing.ts';
+import { storeError } from '../../../store/index.ts';
 import { cluster, put, write } from '../../../store/testing.ts';
 import { Withdrawals } from './drainer.ts';
 
@@ -55,7 +56,7 @@ function world() {
       askManager: async (manager, asked) => {
         questions.push(`${nodeId} asks ${manager}`);
         const other = managers.get(manager);
-        if (other === undefined || !reachable.has(manager)) throw new Unavailable('no-leader');
+        if (other === undefined || !reachable.has(manager)) throw storeError('no-leader');
         return other.known(asked);
       },
       tell: (id, tasks) => told.push(`${id}: ${tasks.join(' ')}`),

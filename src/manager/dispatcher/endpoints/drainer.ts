@@ -1,4 +1,4 @@
-import { type Instant, Unavailable } from '../../../base/index.ts';
+import type { Instant } from '../../../base/index.ts';
 import {
   compareStates,
   isTerminal,
@@ -8,7 +8,7 @@ import {
   type Task,
   type TaskId,
 } from '../../../model/index.ts';
-import type { NetworksChange, RemoteManager } from '../../../rpc/index.ts';
+import { type NetworksChange, type RemoteManager, rpcError } from '../../../rpc/index.ts';
 import { SilentManagers } from '../liveness/unresponsive-managers.ts';
 import { Confirmations, type ConfirmationsOptions, type Follower } from './acknowledgments.ts';
 import { type AskManager, Round } from './drain-round.ts';
@@ -205,7 +205,7 @@ export class Withdrawals {
 }
 
 async function nobody(): Promise<never> {
-  throw new Unavailable('peer-unreachable', { reason: 'this manager has no way to others' });
+  throw rpcError('peer-unreachable', { reason: 'this manager has no way to others' });
 }
 
 function isToStop({ DesiredState }: Task): boolean {

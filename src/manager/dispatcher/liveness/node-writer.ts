@@ -1,4 +1,4 @@
-import { type Clock, messageOf, Refusal, Unavailable } from '../../../base/index.ts';
+import { type Clock, isRetryable, messageOf, RucheError } from '../../../base/index.ts';
 import type { Node, NodeId } from '../../../model/index.ts';
 import type { ManagerLog } from '../../../replication/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -87,7 +87,7 @@ export class NodeWriter {
     try {
       return await this.#submit(node, next);
     } catch (error) {
-      if (error instanceof Refusal && !(error instanceof Unavailable)) {
+      if (error instanceof RucheError && !isRetryable(error)) {
         // It will never fit; what the node tells next may.
         log.error({ nodeId, error: messageOf(error) }, 'news of a node dropped');
         return true;

@@ -1,6 +1,6 @@
-import { Unavailable } from '../../../base/index.ts';
 import type { NodeId, TaskId } from '../../../model/index.ts';
 import type { AgentMessage, LogOptions, LogRecord, ManagerMessage } from '../../../rpc/index.ts';
+import { managerError } from '../../errors.ts';
 
 /** Batches that an agent may send ahead of the reader: one is read while the next is on its way. A batch has about 64 KiB. */
 const BATCHES_AHEAD = 2;
@@ -29,8 +29,8 @@ export class LogStreams {
   /** The records of one task, oldest first; rejects with a text for people when the agent can't give them all. */
   async *read(taskId: TaskId, options: LogOptions, signal: AbortSignal): AsyncGenerator<LogRecord> {
     const { nodeId, send } = this.#options;
-    if (this.#isOver) throw new Unavailable('node-logs-unavailable', { nodeId });
-    if (this.#open.size >= MAX_STREAMS) throw new Unavailable('node-logs-too-many', { nodeId, limit: MAX_STREAMS });
+    if (this.#isOver) throw managerError('node-logs-unavailable', { nodeId });
+    if (this.#open.size >= MAX_STREAMS) throw managerError('node-logs-too-many', { nodeId, limit: MAX_STREAMS });
     const stream = ++this.#opened;
     const incoming = new Incoming();
     this.#open.set(stream, incoming);
@@ -57,7 +57,7 @@ export class LogStreams {
     incoming.wasEndedByPeer = true;
     const { nodeId } = this.#options;
     const { error } = message;
-    incoming.end(error === undefined ? undefined : new Unavailable('node-logs-failed', { nodeId, reason: error }));
+    incoming.end(error === undefined ? undefined : managerError('node-logs-failed', { nodeId, reason: error }));
     return true;
   }
 
@@ -66,7 +66,7 @@ export class LogStreams {
     this.#isOver = true;
     for (const incoming of this.#open.values()) {
       incoming.wasEndedByPeer = true;
-      incoming.end(new Unavailable('node-logs-unavailable', { nodeId: this.#options.nodeId }));
+      incoming.end(managerError('node-logs-unavailable', { nodeId: this.#options.nodeId }));
     }
     this.#open.clear();
   }

@@ -1,4 +1,4 @@
-import { Refusal } from '../../../base/index.ts';
+import { RucheError } from '../../../base/index.ts';
 import { compareTimestamps, type NodeId, type TaskId } from '../../../model/index.ts';
 import type { LogOptions, LogRecord } from '../../../rpc/index.ts';
 import type { Session } from '../sessions/session.ts';
@@ -28,7 +28,7 @@ export async function* taskLogs(
         if (place.isNew(record)) yield record;
       return;
     } catch (error) {
-      const isLost = error instanceof Refusal && error.code === 'node-logs-unavailable';
+      const isLost = error instanceof RucheError && error.code === 'node-logs-unavailable';
       if (!isLost || !options.follow) throw error;
       session = await sessions.next(nodeId, signal);
       place.comeBack();

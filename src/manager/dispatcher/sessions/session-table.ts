@@ -1,5 +1,6 @@
-import { Unavailable } from '../../../base/index.ts';
+import type { RucheError } from '../../../base/index.ts';
 import type { NodeId } from '../../../model/index.ts';
+import { managerError } from '../../errors.ts';
 import type { SessionSource } from '../logs/task-logs.ts';
 import type { Session } from './session.ts';
 
@@ -80,6 +81,6 @@ export class SessionTable implements SessionSource {
   }
 }
 
-function unavailable(nodeId: NodeId): Unavailable {
-  return new Unavailable('node-logs-unavailable', { nodeId });
+function unavailable(nodeId: NodeId): RucheError {
+  return managerError('node-logs-unavailable', { nodeId });
 }

@@ -1,4 +1,4 @@
-import { type Clock, type Instant, messageOf, Refusal, Unavailable } from '../../../base/index.ts';
+import { type Clock, type Instant, isRetryable, messageOf, RucheError } from '../../../base/index.ts';
 import {
   compareStates,
   equalCanonical,
@@ -133,7 +133,7 @@ export class StatusIntake {
     }
     if (transactions.length === 0) return [];
     const results = await proposer.submitAll(transactions, 'status');
-    const refused = results.find((result) => result.status === 'rejected' && result.reason instanceof Unavailable);
+    const refused = results.find((result) => result.status === 'rejected' && isRetryable(result.reason));
     if (refused?.status === 'rejected' && !this.#isStopped) {
       log.warn({ reports: tried.length, error: messageOf(refused.reason) }, 'task statuses not written');
       await this.#rest();
@@ -154,7 +154,7 @@ export class StatusIntake {
   #isToRetry(result: PromiseSettledResult<Outcome> | undefined, { taskId }: Report): boolean {
     if (result === undefined) return true;
     if (result.status === 'fulfilled') return !result.value.applied;
-    if (result.reason instanceof Refusal && !(result.reason instanceof Unavailable)) {
+    if (result.reason instanceof RucheError && !isRetryable(result.reason)) {
       // It will never fit; the batch must not wait for it for ever.
       this.#options.log.error({ taskId, error: messageOf(result.reason) }, 'task status dropped');
       return false;

@@ -1,10 +1,11 @@
 import { stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { type Clock, messageOf, Refusal } from '../../../base/index.ts';
+import { type Clock, messageOf } from '../../../base/index.ts';
 import type { EngineEndpoint, EngineLink, EngineSubnet, NetworkDriver } from '../../../engine/docker/index.ts';
 import { macOf, NO_SERVICE } from '../../../model/index.ts';
 import type { NodeNetworks, RunOnText } from '../../../network/index.ts';
 import type { Log } from '../../context.ts';
+import { nodeError } from '../../errors.ts';
 import type { HandRunContainers } from './standalone-containers.ts';
 
 /** How often it is looked whether the engine has made a container's namespace, ms: from then on it has tens of them left to do. */
@@ -40,7 +41,7 @@ export class ContainerLinks implements NetworkDriver {
     const task = wanted === undefined ? undefined : networks.taskAt(wanted);
     if (wanted === undefined || task === undefined || task.ServiceID === NO_SERVICE)
       return await handRun.takeAddress(subnet, wanted);
-    if (networks.isPlaced(wanted)) throw new Refusal('address-in-use');
+    if (networks.isPlaced(wanted)) throw nodeError('address-in-use');
     return `${wanted}/${subnet.subnet.split('/')[1]}`;
   }
 

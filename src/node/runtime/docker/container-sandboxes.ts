@@ -1,7 +1,7 @@
 import { readlink, stat } from 'node:fs/promises';
 import { isIPv4 } from 'node:net';
 import { pause } from '../../../agent/index.ts';
-import { type Clock, messageOf, Refusal } from '../../../base/index.ts';
+import { type Clock, messageOf, RucheError } from '../../../base/index.ts';
 import { type EngineConnection, jsonLines } from '../../../engine/docker/index.ts';
 import type { ContainerInspect, Engine } from '../../../engine/index.ts';
 import { askedByNode, hasOwnNameServer, isLoopbackAddress } from '../../../model/index.ts';
@@ -173,7 +173,7 @@ export class ContainerPlaces {
     for (const id of ids)
       await this.#lookAt(id).catch((error: unknown) => {
         // One that is damaged must not hide those behind it.
-        if (!(error instanceof Refusal) || error.code !== 'engine-said-failed') throw error;
+        if (!(error instanceof RucheError) || error.code !== 'engine-said-failed') throw error;
         log.warn({ container: id, error: error.message }, 'container on a network not found');
       });
     const known = new Set([...this.#containers.keys()].map((id) => this.#nameOf(id)));

@@ -1,4 +1,4 @@
-import { messageOf, Refusal } from '../../../base/index.ts';
+import { messageOf, RucheError } from '../../../base/index.ts';
 import { type EngineConnection, NETWORK_OPTION, pathPart } from '../../../engine/docker/index.ts';
 import {
   formatAddress,
@@ -10,6 +10,7 @@ import {
   TASK_ID_LABEL,
 } from '../../../model/index.ts';
 import type { Log } from '../../context.ts';
+import { nodeError } from '../../errors.ts';
 
 /** A driver of ours answers while the engine makes or removes a network. */
 const TIMEOUT_MS = 30_000;
@@ -89,7 +90,7 @@ export class EngineNetworks {
     try {
       return (await this.#call('GET', `/${pathPart(name)}`)) as ListedNetwork; // the shape is the Engine API's
     } catch (error) {
-      if (error instanceof Refusal && error.kind === 'notFound') return undefined;
+      if (error instanceof RucheError && error.kind === 'notFound') return undefined;
       throw error;
     }
   }
@@ -115,7 +116,7 @@ export class EngineNetworks {
 
   #ofCluster({ Network, Name, Subnets }: EngineNetwork): object {
     // An engine asks for addresses of that family in any case.
-    if (Subnets.every((subnet) => subnet.includes(':'))) throw new Refusal('engine-needs-ipv4', { name: Name });
+    if (Subnets.every((subnet) => subnet.includes(':'))) throw nodeError('engine-needs-ipv4', { name: Name });
     const { driver } = this.#options;
     const IPAM = { Driver: driver, Options: { [NETWORK_OPTION]: Network }, Config: Subnets.map(poolOf) };
     return { Driver: driver, EnableIPv6: Subnets.some((subnet) => subnet.includes(':')), IPAM };
@@ -129,7 +130,7 @@ export class EngineNetworks {
 
   async #settings(name: string): Promise<NetworkSettings> {
     const found = await this.#find(name);
-    if (found?.ConfigOnly !== true) throw new Refusal('network-config-missing', { name });
+    if (found?.ConfigOnly !== true) throw nodeError('network-config-missing', { name });
     return found;
   }
 
@@ -180,5 +181,5 @@ function poolOf(Subnet: string): object {
 
 /** A container that is stopping is still on it, or somebody else was faster. The next change tries again. */
 function ignoreUse(error: unknown): void {
-  if (!(error instanceof Refusal)) throw error;
+  if (!(error instanceof RucheError)) throw error;
 }

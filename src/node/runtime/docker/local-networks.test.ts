@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { Refusal } from '../../../base/index.ts';
 import type { EngineConnection } from '../../../engine/docker/index.ts';
+import { engineError } from '../../../engine/index.ts';
 import type { NetworkId } from '../../../model/index.ts';
 import { EngineNetworks } from './engine-networks.ts';
 
@@ -17,7 +17,7 @@ function engineWith(...networks: ReadonlyArray<{ readonly Name: string }>) {
     if (path === '/networks') return [];
     if (method === 'POST') return { Id: `made${made.push(body)}` };
     const found = networks.find(({ Name }) => path === `/networks/${Name}`);
-    if (found === undefined) throw new Refusal('engine-said-not-found', { text: 'no such network' });
+    if (found === undefined) throw engineError('engine-said-not-found', { text: 'no such network' });
     return found;
   };
   const connection = { call } as unknown as EngineConnection;

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
-import { ManualClock, Unavailable } from '../../../base/index.ts';
+import { ManualClock } from '../../../base/index.ts';
 import type { EngineConnection } from '../../../engine/docker/index.ts';
+import { engineError } from '../../../engine/index.ts';
 import type { Log } from '../../context.ts';
 import { startMissed } from './missed-starts.ts';
 
@@ -10,7 +11,7 @@ test('what an engine could not start with itself for want of its networks is sta
     HostConfig: { RestartPolicy: { Name } },
   });
   const containers: Readonly<Record<string, ReturnType<typeof container>>> = {
-    early: container('always', `remote: ${new Unavailable('network-driver-starting').message}`),
+    early: container('always', `remote: ${engineError('network-driver-starting').message}`),
     away: container('unless-stopped', 'dial unix /run/docker/plugins/ruche-1.sock: connect: connection refused'),
     once: container('no', 'dial unix /run/docker/plugins/ruche-1.sock: connect: connection refused'),
     stopped: container('always', ''),

@@ -1,6 +1,7 @@
 import { pause } from '../../../agent/index.ts';
-import { type Clock, messageOf, Unavailable } from '../../../base/index.ts';
+import { type Clock, messageOf } from '../../../base/index.ts';
 import { type EngineConnection, pathPart } from '../../../engine/docker/index.ts';
+import { engineError } from '../../../engine/index.ts';
 import type { Log } from '../../context.ts';
 
 const TIMEOUT_MS = 30_000;
@@ -58,7 +59,7 @@ async function missed(options: MissedStartsOptions): Promise<readonly string[]> 
   const listed = (await ask(options, 'GET', '/containers/json', { all: 'true', filters })) as ReadonlyArray<{
     readonly Id: string;
   }>; // the shape is the Engine API's
-  const reasons = [options.driver, new Unavailable('network-driver-starting').message];
+  const reasons = [options.driver, engineError('network-driver-starting').message];
   const found: string[] = [];
   for (const { Id } of listed) {
     const { State, HostConfig } = (await ask(options, 'GET', `/containers/${pathPart(Id)}/json`)) as Inspected;

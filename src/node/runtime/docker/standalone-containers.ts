@@ -1,8 +1,10 @@
-import { type Cancel, type Clock, type Instant, messageOf, Refusal, Unavailable } from '../../../base/index.ts';
+import { baseError, type Cancel, type Clock, type Instant, messageOf } from '../../../base/index.ts';
 import type { EngineSubnet } from '../../../engine/docker/index.ts';
+import { managerError } from '../../../manager/index.ts';
 import { equalCanonical, type NetworkId, type TaskId, type TaskInNetwork } from '../../../model/index.ts';
 import type { NodeNetworks } from '../../../network/index.ts';
 import type { Log } from '../../context.ts';
+import { nodeError } from '../../errors.ts';
 import type { AttachmentPort } from '../node-engine.ts';
 
 /** The managers tell of a new address within a second; the engine itself gives up after 30. */
@@ -85,7 +87,7 @@ export class HandRunContainers {
   async #makeFree(address: string): Promise<void> {
     const task = this.#taskAt(address);
     const isGone = this.#running !== undefined && !this.#running.has(address);
-    if (task !== undefined && (this.#starting.has(task.ID) || !isGone)) throw new Refusal('address-in-use');
+    if (task !== undefined && (this.#starting.has(task.ID) || !isGone)) throw nodeError('address-in-use');
     if (task !== undefined) await this.#detach(task.ID);
     this.#options.onTake(address);
   }
@@ -129,13 +131,13 @@ export class HandRunContainers {
   async #attach(network: string, addresses: readonly string[]): Promise<Given> {
     const { attachments, clock, networks } = this.#options;
     const port = attachments();
-    if (port === undefined) throw new Unavailable('network-attach-failed', { why: 'this node is in no swarm' });
+    if (port === undefined) throw managerError('network-attach-failed', { why: 'this node is in no swarm' });
     const id = network as NetworkId; // the network was made with it
     const given = await port.attach({ network: id, addresses });
     this.#starting.add(given.taskId);
     const late = new AbortController();
     const cancel = clock.after(JOIN_TIMEOUT_MS, () =>
-      late.abort(new Unavailable('deadline-passed', { what: 'joining the network', timeoutMs: JOIN_TIMEOUT_MS })),
+      late.abort(baseError('deadline-passed', { what: 'joining the network', timeoutMs: JOIN_TIMEOUT_MS })),
     );
     try {
       await networks.joined(given.taskId, [id], late.signal);

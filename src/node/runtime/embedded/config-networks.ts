@@ -1,8 +1,8 @@
 import { readFile } from 'node:fs/promises';
 import type { ConfigNetwork, ConfigNetworkStore } from '../../../api/engine/index.ts';
-import { Refusal } from '../../../base/index.ts';
 import type { NetworkSettings } from '../../../model/index.ts';
 import { replaceFile } from '../../../os/index.ts';
+import { nodeError } from '../../errors.ts';
 
 /** Networks of settings alone that people made on this node, in a file of its own. */
 export class ConfigNetworks implements ConfigNetworkStore {
@@ -42,7 +42,7 @@ export class ConfigNetworks implements ConfigNetworkStore {
   /** Of the network with this name; refuses where there is none. */
   settingsOf(name: string): NetworkSettings {
     const found = this.#networks.find(({ Spec }) => Spec.Name === name);
-    if (found === undefined) throw new Refusal('network-config-missing', { name });
+    if (found === undefined) throw nodeError('network-config-missing', { name });
     return found.Spec;
   }
 }

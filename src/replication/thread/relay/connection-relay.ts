@@ -1,4 +1,4 @@
-import { alone, type Clock, type Line, type Refusal, sentError } from '../../../base/index.ts';
+import { alone, type Clock, type Line, type RucheError, serializeError } from '../../../base/index.ts';
 import type { Arrival, Link } from '../../../rpc/index.ts';
 import { type FromDoor, type ToDoor, UNTOLD_BYTES } from './messages.ts';
 
@@ -40,7 +40,7 @@ export class Door {
     const id = ++this.#lastId;
     const passed = { link, known, untoldBytes: 0, unreadBytes: 0 };
     this.#links.set(id, passed);
-    this.#line.post({ kind: 'arrived', id, remote, ...(problem && { problem: sentError(problem) }) });
+    this.#line.post({ kind: 'arrived', id, remote, ...(problem && { problem: serializeError(problem) }) });
     link.listen({
       data: (piece) => {
         passed.unreadBytes += piece.length;
@@ -55,8 +55,8 @@ export class Door {
     });
   }
 
-  noteRefused(address: string, why: Refusal): void {
-    this.#line.post({ kind: 'refused', address, why: sentError(why) });
+  noteRefused(address: string, why: RucheError): void {
+    this.#line.post({ kind: 'refused', address, why: serializeError(why) });
   }
 
   #heard(message: ToDoor): void {

@@ -1,4 +1,4 @@
-import type { SentError } from '../../../base/index.ts';
+import type { SerializedError } from '../../../base/index.ts';
 import type { Remote } from '../../../rpc/index.ts';
 
 /** What a thread that listens says of the connections that it passes on. Numbers name connections. */
@@ -7,13 +7,13 @@ export type FromDoor =
       readonly kind: 'arrived';
       readonly id: number;
       readonly remote: Omit<Remote, 'problem'>;
-      readonly problem?: SentError;
+      readonly problem?: SerializedError;
     }
   | { readonly kind: 'data'; readonly id: number; readonly bytes: Uint8Array }
   /** Of the bytes that were given to it, so many are with the network. */
   | { readonly kind: 'sent'; readonly id: number; readonly bytes: number }
   | { readonly kind: 'closed'; readonly id: number; readonly reason: string }
-  | { readonly kind: 'refused'; readonly address: string; readonly why: SentError };
+  | { readonly kind: 'refused'; readonly address: string; readonly why: SerializedError };
 
 export type ToDoor =
   | { readonly kind: 'write'; readonly id: number; readonly bytes: Uint8Array }

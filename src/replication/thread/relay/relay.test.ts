@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { afterEach, expect, test } from 'vitest';
-import { type Line, ManualClock, Refusal } from '../../../base/index.ts';
-import type { Arrival, Link, LinkListener } from '../../../rpc/index.ts';
+import { type Line, ManualClock } from '../../../base/index.ts';
+import { type Arrival, type Link, type LinkListener, rpcError } from '../../../rpc/index.ts';
 import { Door } from './connection-relay.ts';
 import { type FromDoor, type ToDoor, UNTOLD_BYTES } from './messages.ts';
 import { takeRelayed } from './relayed-link.ts';
@@ -51,7 +51,7 @@ function relay() {
   return { door, clock, arrived, refused };
 }
 
-const remote = { address: '192.0.2.7', problem: new Refusal('certificate-refused', { problem: 'it is old' }) };
+const remote = { address: '192.0.2.7', problem: rpcError('certificate-refused', { problem: 'it is old' }) };
 
 test('a connection goes on at the other thread: whose it is, its bytes in order, and its end', async () => {
   const { door, arrived, refused } = relay();
@@ -61,7 +61,7 @@ test('a connection goes on at the other thread: whose it is, its bytes in order,
     isKnown = true;
   });
   near.listener?.data(Buffer.from('early'));
-  door.noteRefused('192.0.2.8', new Refusal('handshake-failed', { problem: 'none' }));
+  door.noteRefused('192.0.2.8', rpcError('handshake-failed', { problem: 'none' }));
   await expect.poll(() => refused).toEqual(['192.0.2.8 handshake-failed']);
   const [{ link, remote: shown, known }] = arrived as [(typeof arrived)[0]];
   expect([shown.address, shown.problem?.code, shown.problem?.message]).toEqual([

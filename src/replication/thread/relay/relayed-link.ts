@@ -1,4 +1,4 @@
-import { alone, type Line, Refusal, receivedError } from '../../../base/index.ts';
+import { alone, deserializeError, type Line, RucheError } from '../../../base/index.ts';
 import type { Link, LinkListener, Peers } from '../../../rpc/index.ts';
 import { FairInbox } from './fair-inbox.ts';
 import { type FromDoor, type ToDoor, UNTOLD_BYTES } from './messages.ts';
@@ -70,16 +70,16 @@ export function takeRelayed(line: DoorLine, peers: Pick<Peers, 'take' | 'noteRef
   const links = new Map<number, RelayedLink>();
   const take = (message: FromDoor): void => {
     if (message.kind === 'refused') {
-      const why = receivedError(message.why);
-      if (why instanceof Refusal) peers.noteRefused(message.address, why);
+      const why = deserializeError(message.why);
+      if (why instanceof RucheError) peers.noteRefused(message.address, why);
       return;
     }
     const { id } = message;
     if (message.kind === 'arrived') {
       const link = new RelayedLink(id, line);
       links.set(id, link);
-      const problem = message.problem && receivedError(message.problem);
-      const remote = { ...message.remote, ...(problem instanceof Refusal && { problem }) };
+      const problem = message.problem && deserializeError(message.problem);
+      const remote = { ...message.remote, ...(problem instanceof RucheError && { problem }) };
       peers.take({ link, remote }, () => line.post({ kind: 'known', id }));
       return;
     }

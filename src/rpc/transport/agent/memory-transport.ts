@@ -1,4 +1,5 @@
-import { assert, Refusal, Unavailable } from '../../../base/index.ts';
+import { assert, RucheError } from '../../../base/index.ts';
+import { rpcError } from '../../errors.ts';
 import {
   decodeAgentMessage,
   decodeManagerMessage,
@@ -46,7 +47,7 @@ export function memoryTransport(
       new Promise((resolve, reject) => {
         schedule(() => {
           if (signal.aborted) {
-            reject(new Unavailable('connection-refused', { address: 'memory', cause: signal.reason }));
+            reject(rpcError('connection-refused', { address: 'memory', cause: signal.reason }));
             return;
           }
           try {
@@ -54,9 +55,7 @@ export function memoryTransport(
             accept(pair.manager);
             resolve(pair.agent);
           } catch (cause) {
-            reject(
-              cause instanceof Refusal ? cause : new Unavailable('connection-refused', { address: 'memory', cause }),
-            );
+            reject(cause instanceof RucheError ? cause : rpcError('connection-refused', { address: 'memory', cause }));
           }
         });
       }),

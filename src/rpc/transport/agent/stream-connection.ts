@@ -1,4 +1,5 @@
-import { assert, type Cancel, type Clock, messageOf, Refusal, Unavailable } from '../../../base/index.ts';
+import { assert, type Cancel, type Clock, messageOf, RucheError } from '../../../base/index.ts';
+import { rpcError } from '../../errors.ts';
 import type { Said } from '../../protocol/agent-methods.ts';
 import type { Stream } from '../streams/message-stream.ts';
 import type { Connection } from './transport.ts';
@@ -48,7 +49,7 @@ export class StreamConnection<Send extends Kind, Receive extends Kind> implement
 
   /** Messages that come on a stream beside the first one. */
   join(stream: Stream<never, Said<Receive>>): void {
-    if (this.#closeReason !== undefined) stream.reset(new Unavailable('stream-ended', { name: 'the session' }));
+    if (this.#closeReason !== undefined) stream.reset(rpcError('stream-ended', { name: 'the session' }));
     else if (this.#messageListener === undefined) this.#inputs.push(stream);
     else this.#listen(stream);
   }
@@ -82,7 +83,7 @@ export class StreamConnection<Send extends Kind, Receive extends Kind> implement
   close(reason: string): void {
     if (this.#closeReason !== undefined) return;
     const { stream, clock } = this.#options;
-    const why = new Unavailable('peer-disconnected', { reason });
+    const why = rpcError('peer-disconnected', { reason });
     if (stream.trySend({ closed: reason })) {
       stream.end();
       this.#cancelTimeout = clock.after(CLOSE_TIMEOUT_MS, () => stream.reset(why));
@@ -98,7 +99,7 @@ export class StreamConnection<Send extends Kind, Receive extends Kind> implement
       // The other side of the session has ended; output may end before.
       if (stream === this.#options.stream) this.#end(PEER_GONE);
     } catch (error) {
-      if (error instanceof Refusal) this.#cut(messageOf(error));
+      if (error instanceof RucheError) this.#cut(messageOf(error));
       else throw error;
     }
   }
@@ -141,11 +142,11 @@ export class StreamConnection<Send extends Kind, Receive extends Kind> implement
   }
 
   #dropOutput(): void {
-    this.#output?.stream?.reset(new Unavailable('stream-ended', { name: 'the session' }));
+    this.#output?.stream?.reset(rpcError('stream-ended', { name: 'the session' }));
   }
 
   #cut(reason: string): void {
-    this.#options.stream.reset(new Unavailable('peer-disconnected', { reason }));
+    this.#options.stream.reset(rpcError('peer-disconnected', { reason }));
     this.#end(reason);
   }
 

@@ -1,5 +1,6 @@
-import { type Clock, type Random, Unavailable } from '../../../base/index.ts';
+import type { Clock, Random } from '../../../base/index.ts';
 import type { NodeId } from '../../../model/index.ts';
+import { rpcError } from '../../errors.ts';
 import { agentJoin, agentOutput, agentSession } from '../../protocol/agent-methods.ts';
 import type { AgentMessage, ManagerMessage } from '../../protocol/messages.ts';
 import type { Judge, Network } from '../peers/network.ts';
@@ -25,7 +26,7 @@ export function agentTransport({ peers, clock, random, manager }: AgentTransport
   return {
     connect: async (signal) => {
       const target = manager();
-      if (target === undefined) throw new Unavailable('peer-unreachable', { reason: 'this node knows of no manager' });
+      if (target === undefined) throw rpcError('peer-unreachable', { reason: 'this node knows of no manager' });
       const link = Buffer.from(random.bytes(8)).toString('hex');
       const stream = await peers.open(target, agentSession, { link }, { signal });
       const output = {
@@ -73,7 +74,7 @@ async function askRoot(options: JoinTransportOptions, signal: AbortSignal): Prom
       connection.onMessage((message) => {
         if (message.kind === 'trust') resolve(message.rootCertificate);
       });
-      connection.onClose((reason) => reject(new Unavailable('join-refused', { reason })));
+      connection.onClose((reason) => reject(rpcError('join-refused', { reason })));
     });
     connection.send({ kind: 'askTrust', version: 1 });
     const { clock } = options;
@@ -124,7 +125,7 @@ export function serveAgentStreams(
   });
   peers.accept(agentOutput, (stream, { link }, { from }) => {
     const connection = sessions.get(`${from.nodeId} ${link}`);
-    if (connection === undefined) throw new Unavailable('stream-ended', { name: 'the session' });
+    if (connection === undefined) throw rpcError('stream-ended', { name: 'the session' });
     connection.join(stream);
   });
 }

@@ -19,7 +19,7 @@ export interface Connection<Send, Receive> {
 export type AgentConnection = Connection<AgentMessage, ManagerMessage>;
 export type ManagerConnection = Connection<ManagerMessage, AgentMessage>;
 
-/** How an agent reaches a manager. Rejects with `Unavailable` when none answers. */
+/** How an agent reaches a manager. Rejects with a retryable `RucheError` when none answers. */
 export interface Transport {
   connect(signal: AbortSignal): Promise<AgentConnection>;
 }

@@ -1,6 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { Refusal, Unavailable } from '../../../base/index.ts';
+import { agentError } from '../../../agent/index.ts';
+import { isRetryable, RucheError } from '../../../base/index.ts';
+import { embeddedError } from '../../../engine/index.ts';
 import { decodeRefusal, encodeRefusal } from '../../protocol/error-codec.ts';
 import { FrameReader, FrameWriter, HEAD_BYTES, MAX_BODY_BYTES } from './frames.ts';
 import { decodeHello, encodeHello, type Hello, versionConflict } from './hello.ts';
@@ -113,29 +115,29 @@ describe('the first frame', () => {
 describe('errors', () => {
   test('arrive as they were, without what only their own log may have', () => {
     const cause = new Error('secret');
-    const got = decodeRefusal(encodeRefusal(new Unavailable('session-lost', { reason: 'gone', cause })));
-    expect(got).toBeInstanceOf(Unavailable);
+    const got = decodeRefusal(encodeRefusal(agentError('session-lost', { reason: 'gone', cause })));
+    expect(got).toSatisfy(isRetryable);
     expect(got.message).toBe('the session with the manager ended: gone');
     expect(got.cause).toBeUndefined();
   });
 
   test('of a newer version keep their text', () => {
-    const newer = encodeRefusal(new Refusal('container-unknown', { name: 'web' }));
+    const newer = encodeRefusal(embeddedError('container-unknown', { name: 'web' }));
     const bytes = Buffer.from(
       Buffer.from(newer).toString('latin1').replace('container-unknown', 'container-unheard'),
       'latin1',
     );
-    expect(decodeRefusal(bytes)).toMatchObject({ code: 'call-refused', message: 'No such container: web' });
+    expect(decodeRefusal(bytes)).toMatchObject({ code: 'container-unheard', message: 'No such container: web' });
   });
 
   test('are errors whatever the bytes are', () => {
-    const whole = encodeRefusal(new Refusal('container-ambiguous', { name: 'web' }));
+    const whole = encodeRefusal(embeddedError('container-ambiguous', { name: 'web' }));
     fc.assert(
       fc.property(fc.nat(whole.length - 1), fc.nat(255), fc.uint8Array(), (at, value, random) => {
         const bytes = Uint8Array.from(whole);
         bytes[at] = value;
-        expect(decodeRefusal(bytes)).toBeInstanceOf(Refusal);
-        expect(decodeRefusal(random)).toBeInstanceOf(Refusal);
+        expect(decodeRefusal(bytes)).toBeInstanceOf(RucheError);
+        expect(decodeRefusal(random)).toBeInstanceOf(RucheError);
       }),
       { numRuns: 500 },
     );

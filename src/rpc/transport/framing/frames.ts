@@ -1,4 +1,4 @@
-import { Refusal } from '../../../base/index.ts';
+import { rpcError } from '../../errors.ts';
 
 // frame: | u32 length | u8 kind | u8 flags | u32 stream | body |   big-endian; length counts from kind on
 //   hello   stream 0, the first frame of both sides: see hello.ts
@@ -167,7 +167,7 @@ export class FrameReader {
   /** Of a whole frame, from its length field. */
   #frameBytes(length: number): number {
     if (length < FIXED_BYTES || length > FIXED_BYTES + this.limitBytes)
-      throw new Refusal('frame-refused', { problem: `a frame of ${length} bytes` });
+      throw rpcError('frame-refused', { problem: `a frame of ${length} bytes` });
     return LENGTH_BYTES + length;
   }
 

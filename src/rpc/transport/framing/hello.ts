@@ -1,5 +1,6 @@
-import { type Instant, Refusal } from '../../../base/index.ts';
+import type { Instant, RucheError } from '../../../base/index.ts';
 import { featureLevels } from '../../../model/index.ts';
+import { rpcError } from '../../errors.ts';
 
 // hello: | "ruche" | u8 lane | u16 protocol, newest | u16 oldest | u16 feature level, newest | u16 oldest | f64 time | 8 bytes instance |
 // Big-endian. Fixed for ever: later versions add at the end, and readers pass over what they do not know.
@@ -61,9 +62,9 @@ export function encodeHello({ lane, protocol, featureLevel, time, instance }: He
 export function decodeHello(bytes: Buffer): Hello {
   const lane = lanes[bytes[5] ?? lanes.length];
   if (bytes.length < HELLO_BYTES || !bytes.subarray(0, MAGIC.length).equals(MAGIC) || lane === undefined)
-    throw new Refusal('frame-refused', { problem: 'wrong first bytes' });
+    throw rpcError('frame-refused', { problem: 'wrong first bytes' });
   const time = bytes.readDoubleBE(14);
-  if (Number.isNaN(new Date(time).getTime())) throw new Refusal('frame-refused', { problem: 'a time that is none' });
+  if (Number.isNaN(new Date(time).getTime())) throw rpcError('frame-refused', { problem: 'a time that is none' });
   return {
     lane,
     protocol: { newest: bytes.readUInt16BE(6), oldest: bytes.readUInt16BE(8) },
@@ -74,16 +75,16 @@ export function decodeHello(bytes: Buffer): Hello {
 }
 
 /** Why two daemons can't work together; nothing when they can. */
-export function versionConflict(own: Versions, other: Versions): Refusal | undefined {
+export function versionConflict(own: Versions, other: Versions): RucheError | undefined {
   return (
     conflict('protocol', own.protocol, other.protocol) ?? conflict('feature', own.featureLevel, other.featureLevel)
   );
 }
 
-function conflict(what: string, own: VersionRange, other: VersionRange): Refusal | undefined {
+function conflict(what: string, own: VersionRange, other: VersionRange): RucheError | undefined {
   const isOlder = other.newest < own.oldest;
   if (!isOlder && other.oldest <= own.newest) return undefined;
-  return new Refusal('peer-version', { what, own: shown(own), other: shown(other), isOlder });
+  return rpcError('peer-version', { what, own: shown(own), other: shown(other), isOlder });
 }
 
 const shown = ({ newest, oldest }: VersionRange): string =>

@@ -1,4 +1,5 @@
-import { type Cancel, type Clock, type Random, type Refusal, Unavailable } from '../../../base/index.ts';
+import type { Cancel, Clock, Random, RucheError } from '../../../base/index.ts';
+import { rpcError } from '../../errors.ts';
 import type { Session } from '../streams/session.ts';
 
 /** Pauses between attempts to reach a node, ms: they double, and are drawn from their upper half so that many do not come together. */
@@ -66,7 +67,7 @@ export class LaneState {
   }
 
   /** A connection that the other side opened. It takes the place of an older one: whoever dials again has given that up. */
-  accept(session: Session, replaced: Refusal): void {
+  accept(session: Session, replaced: RucheError): void {
     const older = this.#accepted;
     this.#accepted = session;
     this.#openedAt = this.#options.clock.now();
@@ -83,7 +84,7 @@ export class LaneState {
   }
 
   /** Ends an attempt that is under way, and what is open. */
-  close(why: Refusal): void {
+  close(why: RucheError): void {
     this.#connecting?.abort.abort(why);
     for (const session of this.sessions) session.close(why);
   }
@@ -98,7 +99,7 @@ export class LaneState {
       const session = await dial(signal);
       // It may have greeted only to say why it wants no connection.
       if (session.why !== undefined)
-        throw new Unavailable('peer-unreachable', { reason: session.why.message, cause: session.why });
+        throw rpcError('peer-unreachable', { reason: session.why.message, cause: session.why });
       this.#dialled = session;
       this.#openedAt = this.#options.clock.now();
       return session;
@@ -124,7 +125,7 @@ export class LaneState {
       };
       const onAbort = (): void => fail(signal.reason);
       const cancel = clock.after(ASKED_TIMEOUT_MS, () =>
-        fail(new Unavailable('peer-unreachable', { reason: 'it did not open the connection that it was asked for' })),
+        fail(rpcError('peer-unreachable', { reason: 'it did not open the connection that it was asked for' })),
       );
       signal.addEventListener('abort', onAbort, { once: true });
       this.#arrived = (session) => {

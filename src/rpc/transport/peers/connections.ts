@@ -1,5 +1,6 @@
-import { assert, type Clock, type Random, Refusal, Unavailable } from '../../../base/index.ts';
+import { assert, type Clock, type Random, RucheError } from '../../../base/index.ts';
 import type { NodeId } from '../../../model/index.ts';
+import { rpcError } from '../../errors.ts';
 import type { Caller } from '../../protocol/method.ts';
 import type { Schedule } from '../agent/memory-transport.ts';
 import type { Hello, Lane, Versions } from '../framing/hello.ts';
@@ -45,7 +46,7 @@ export interface ConnectionsOptions {
   readonly host: Pick<SessionHost, 'refused' | 'failed'> & {
     admit(name: string, lane: Lane, remote: Remote): ReturnType<SessionHost['admit']>;
     /** What it is now; or why it is nobody. */
-    judge(remote: Remote): Caller | Refusal;
+    judge(remote: Remote): Caller | RucheError;
     /** See `Peers`. */
     know(remote: Remote): Promise<void> | undefined;
   };
@@ -77,7 +78,7 @@ export class Connections {
   readonly #host: SessionHost;
   readonly #strangerLimits: SessionLimits = { ...STRANGER_LIMITS, unfinished: new Pool(STRANGERS_BYTES) };
   #cancelTick: () => void = () => undefined;
-  #closed: Refusal | undefined;
+  #closed: RucheError | undefined;
 
   constructor(options: ConnectionsOptions) {
     this.#options = options;
@@ -131,7 +132,7 @@ export class Connections {
     this.#ungreeted.set(certificate.fingerprint, waiting.add(session));
     const [oldest] = waiting;
     if (waiting.size > MAX_UNGREETED)
-      oldest?.cut(new Unavailable('peer-disconnected', { reason: 'it opened many connections and did not greet' }));
+      oldest?.cut(rpcError('peer-disconnected', { reason: 'it opened many connections and did not greet' }));
   }
 
   #endGreeting({ certificate }: Remote, session: Session): void {
@@ -140,7 +141,7 @@ export class Connections {
     if (waiting?.delete(session) === true && waiting.size === 0) this.#ungreeted.delete(certificate.fingerprint);
   }
 
-  disconnect(nodeId: NodeId, why: Refusal): void {
+  disconnect(nodeId: NodeId, why: RucheError): void {
     const peer = this.#peers.get(nodeId);
     peer?.control.close(why);
     peer?.bulk.close(why);
@@ -152,7 +153,7 @@ export class Connections {
   disconnectRefused(nodeId: NodeId): void {
     for (const session of [...(this.#ofNode.get(nodeId) ?? [])]) {
       const found = this.#options.host.judge(this.remoteOf(session));
-      if (found instanceof Refusal) session.close(found);
+      if (found instanceof RucheError) session.close(found);
     }
   }
 
@@ -160,23 +161,23 @@ export class Connections {
    * Opens connections anew, for those who know this node by its certificate: those that it dialled itself, and other managers. Agents
    * know a manager by its root.
    */
-  renew(why: Refusal): void {
+  renew(why: RucheError): void {
     for (const [session, { remote }] of [...this.#contacts])
       if (session.isDialler || remote.certificate?.role === 'manager') session.close(why);
   }
 
   /** Ends connections of nodes that are less than when they were let in. Who has only let its certificate run out gets another one. */
-  reconsider(why: Refusal): void {
+  reconsider(why: RucheError): void {
     for (const [session, { remote }] of [...this.#contacts]) if (!this.#mayStay(remote)) session.close(why);
   }
 
   #mayStay(remote: Remote): boolean {
     const found = this.#options.host.judge(remote);
     if (remote.certificate?.role === 'manager') return found === 'manager' || found === 'expired';
-    return found !== 'removed' && !(found instanceof Refusal);
+    return found !== 'removed' && !(found instanceof RucheError);
   }
 
-  close(why: Refusal): void {
+  close(why: RucheError): void {
     this.#closed = why;
     this.#cancelTick();
     for (const { control, bulk } of [...this.#peers.values()]) {
@@ -232,7 +233,7 @@ export class Connections {
       ask: () => {
         const control = lane === 'bulk' ? this.current(target, 'control') : undefined;
         if (control === undefined)
-          throw new Unavailable('peer-unreachable', { reason: 'it is not connected, and its address is not known' });
+          throw rpcError('peer-unreachable', { reason: 'it is not connected, and its address is not known' });
         control.askForBulk();
       },
     });
@@ -256,8 +257,7 @@ export class Connections {
     if (known !== undefined) await known;
     const greeting = Promise.withResolvers<Session>();
     const session = this.#begin(arrival, lane, { remote: arrival.remote, target, greeting, idleTicks: 0 });
-    const onAbort = (): void =>
-      session.close(new Unavailable('peer-disconnected', { reason: 'it is not needed any more' }));
+    const onAbort = (): void => session.close(rpcError('peer-disconnected', { reason: 'it is not needed any more' }));
     if (signal.aborted) onAbort();
     signal.addEventListener('abort', onAbort, { once: true });
     try {
@@ -277,14 +277,14 @@ export class Connections {
       session.close(problem);
     } else if (contact.greeting !== undefined) contact.greeting.resolve(session);
     else if (contact.target !== undefined && isNode(this.#options.host.judge(contact.remote))) {
-      const replaced = new Unavailable('peer-disconnected', { reason: 'a newer connection of this node was opened' });
+      const replaced = rpcError('peer-disconnected', { reason: 'a newer connection of this node was opened' });
       this.#peer(contact.target)[session.lane].accept(session, replaced);
     }
   }
 
-  #problemOf(session: Session, contact: Contact): Refusal | undefined {
+  #problemOf(session: Session, contact: Contact): RucheError | undefined {
     const found = this.#options.host.judge(contact.remote);
-    if (found instanceof Refusal) return found;
+    if (found instanceof RucheError) return found;
     const problem = session.isDialler ? problemOfDialled(found, contact) : undefined;
     return problem ?? (isNode(found) ? this.#twinOf(session, contact) : undefined);
   }
@@ -293,14 +293,14 @@ export class Connections {
    * Another machine with the identity of this one, a copy of its disk mostly, that is connected and answers. A daemon that was started
    * again has closed its connection, or is let in when that has been silent for some seconds.
    */
-  #twinOf(session: Session, { target, remote }: Contact): Refusal | undefined {
+  #twinOf(session: Session, { target, remote }: Contact): RucheError | undefined {
     const peer = target && this.#peers.get(keyOf(target));
     const older = peer?.[session.lane].sessions.find(
       ({ hello, isHeard }) => isHeard && hello?.instance !== session.hello?.instance,
     );
     if (older === undefined) return undefined;
     const addresses = { address: remote.address, other: this.remoteOf(older).address };
-    return new Unavailable('peer-twin', { nodeId: remote.certificate?.nodeId, ...addresses });
+    return rpcError('peer-twin', { nodeId: remote.certificate?.nodeId ?? 'unknown', ...addresses });
   }
 
   /** The other side needs a bulk connection; a failure it finds by waiting for it. */
@@ -310,14 +310,14 @@ export class Connections {
     this.connect(target, 'bulk').catch(() => undefined);
   }
 
-  #drop(session: Session, why: Refusal): void {
+  #drop(session: Session, why: RucheError): void {
     const contact = this.#contacts.get(session);
     this.#contacts.delete(session);
     const nodeId = contact?.remote.certificate?.nodeId;
     const ofNode = nodeId === undefined ? undefined : this.#ofNode.get(nodeId);
     ofNode?.delete(session);
     if (nodeId !== undefined && ofNode?.size === 0) this.#ofNode.delete(nodeId);
-    contact?.greeting?.reject(new Unavailable('peer-unreachable', { reason: why.message, cause: why }));
+    contact?.greeting?.reject(rpcError('peer-unreachable', { reason: why.message, cause: why }));
     if (contact !== undefined) this.#endGreeting(contact.remote, session);
     if (contact?.target === undefined) return;
     const key = keyOf(contact.target);
@@ -339,22 +339,21 @@ export class Connections {
     if (!session.isDialler || contact.target === undefined || session.isClosed) return;
     const isSpare = this.current(contact.target, session.lane) !== session;
     const mostTicks = isSpare ? IDLE_SPARE_TICKS : session.lane === 'bulk' ? IDLE_BULK_TICKS : Number.POSITIVE_INFINITY;
-    if (contact.idleTicks >= mostTicks)
-      session.close(new Unavailable('peer-disconnected', { reason: 'it was not used' }));
+    if (contact.idleTicks >= mostTicks) session.close(rpcError('peer-disconnected', { reason: 'it was not used' }));
   }
 }
 
 /** Only managers are dialled, and each by its own name. */
-function problemOfDialled(caller: Caller, { remote, target }: Contact): Refusal | undefined {
+function problemOfDialled(caller: Caller, { remote, target }: Contact): RucheError | undefined {
   const { certificate, address } = remote;
   if (typeof target === 'string' && certificate?.nodeId !== target)
-    return new Refusal('peer-other-node', { address, expected: target, found: certificate?.nodeId });
+    return rpcError('peer-other-node', { address, expected: target, found: certificate?.nodeId ?? 'unknown' });
   // A machine that joins knows no root yet by which it could tell.
   if (caller === 'manager' || typeof target !== 'string') return undefined;
-  return new Refusal('certificate-refused', { problem: `it is a ${caller}'s, not a manager's` });
+  return rpcError('certificate-refused', { problem: `it is a ${caller}'s, not a manager's` });
 }
 
-const isNode = (found: Caller | Refusal): boolean => found === 'manager' || found === 'worker';
+const isNode = (found: Caller | RucheError): boolean => found === 'manager' || found === 'worker';
 
 function keyOf(target: Target): string {
   return typeof target === 'string' ? target : `at ${target.address}`;

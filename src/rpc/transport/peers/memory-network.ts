@@ -1,4 +1,4 @@
-import { Unavailable } from '../../../base/index.ts';
+import { rpcError } from '../../errors.ts';
 import { nextMicrotask, type Schedule } from '../agent/memory-transport.ts';
 import type { Link, LinkListener } from '../link.ts';
 import type { Arrival, Network, Remote, ShownCertificate } from './network.ts';
@@ -43,7 +43,7 @@ export class MemoryNetwork {
             const listener = this.#listeners.get(to);
             if (listener === undefined || signal.aborted) {
               const cause = signal.reason;
-              reject(new Unavailable('connection-refused', { address: to, cause }));
+              reject(rpcError('connection-refused', { address: to, cause }));
               return;
             }
             const [link, far] = memoryLinks(this.#schedule);

@@ -1,4 +1,4 @@
-import type { Instant, Refusal } from '../../../base/index.ts';
+import type { Instant, RucheError } from '../../../base/index.ts';
 import type { ClusterId, NodeId, NodeRole } from '../../../model/index.ts';
 import type { Caller } from '../../protocol/method.ts';
 import type { Link } from '../link.ts';
@@ -29,7 +29,7 @@ export interface ShownCertificate extends CertificateFacts {
  * What the owner makes of a certificate now: by the store where there is one, by the root elsewhere. Or why it is good for nothing; with
  * `mustHaveBegun` that is also said of one that is good for its renewal alone because its time is yet to come.
  */
-export type Judge = (shown: ShownCertificate, mustHaveBegun?: boolean) => Exclude<Caller, 'stranger'> | Refusal;
+export type Judge = (shown: ShownCertificate, mustHaveBegun?: boolean) => Exclude<Caller, 'stranger'> | RucheError;
 
 /** The other end of a link, as the network found it. */
 export interface Remote {
@@ -38,7 +38,7 @@ export interface Remote {
   /** Absent where it showed none. */
   readonly certificate?: ShownCertificate;
   /** What it showed is no certificate of a node. */
-  readonly problem?: Refusal;
+  readonly problem?: RucheError;
 }
 
 /** A link that is open, and whom it leads to. */
@@ -49,6 +49,6 @@ export interface Arrival {
 
 /** How other nodes are reached: TLS, or memory. */
 export interface Network {
-  /** Rejects with a `Refusal` when nobody is there in time. */
+  /** Rejects with a `RucheError` when nobody is there in time. */
   dial(address: string, signal: AbortSignal): Promise<Arrival>;
 }

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { Refusal } from '../../../base/index.ts';
 import type { NodeId } from '../../../model/index.ts';
+import { rpcError } from '../../errors.ts';
 import { memoryCluster } from '../../testing/cluster.ts';
 import { a, arrived, b, bytesOf, echo, talk, textOf, w } from '../../testing/sample-methods.ts';
 import { TestLink } from '../../testing/test-link.ts';
@@ -192,7 +192,7 @@ describe('connections', () => {
 
   test('a connection that is refused with the greeting is not kept: the next call tries again', async () => {
     const { node, clock } = memoryCluster({ a: 'manager', b: 'manager' });
-    const whys = [new Refusal('certificate-refused', { problem: 'it is not listed yet' })];
+    const whys = [rpcError('certificate-refused', { problem: 'it is not listed yet' })];
     const server = node('a', { judge: () => whys[0] ?? 'manager' });
     server.answer(echo, (request) => request);
     const client = node('b');

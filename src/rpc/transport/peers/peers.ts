@@ -1,5 +1,6 @@
-import { type Clock, type Random, Refusal, Unavailable } from '../../../base/index.ts';
+import type { Clock, Random, RucheError } from '../../../base/index.ts';
 import type { NodeId } from '../../../model/index.ts';
+import { rpcError } from '../../errors.ts';
 import type { CallMethod, StreamMethod } from '../../protocol/method.ts';
 import type { Schedule } from '../agent/memory-transport.ts';
 import { type Hello, type Lane, ownVersions, type Versions } from '../framing/hello.ts';
@@ -55,14 +56,14 @@ export class Peers {
     this.#learn = options.learn;
     this.#services = new Services(judge);
     this.#refusals = new RefusalLog(clock, onRefused);
-    const note = (remote: Remote, method: string | undefined, why: Refusal): void => {
+    const note = (remote: Remote, method: string | undefined, why: RucheError): void => {
       this.#refusals.note({ nodeId: remote.certificate?.nodeId, address: remote.address, method }, why);
     };
     const admit = (name: string, lane: Lane, remote: Remote): Admitted => {
       const admitted = this.#services.admit(name, lane, remote);
       // It is let in to hear that it was removed, and to be seen.
       if (admitted.from.caller === 'removed')
-        note(remote, name, new Refusal('peer-removed', { nodeId: admitted.from.nodeId }));
+        note(remote, name, rpcError('peer-removed', { nodeId: admitted.from.nodeId ?? 'unknown' }));
       return admitted;
     };
     this.#connections = new Connections({
@@ -153,13 +154,13 @@ export class Peers {
   }
 
   /** Tells of a connection from `address`, without port, that was refused before it could say anything. */
-  noteRefused(address: string, why: Refusal): void {
+  noteRefused(address: string, why: RucheError): void {
     this.#refusals.note({ address }, why);
   }
 
   /** Ends all connections with a node and all that is open on them, at once. When it comes again it is what `roleOf` says then. */
   disconnect(nodeId: NodeId, reason: string): void {
-    this.#connections.disconnect(nodeId, new Unavailable('peer-disconnected', { reason }));
+    this.#connections.disconnect(nodeId, rpcError('peer-disconnected', { reason }));
   }
 
   /** To be called when a node has another certificate: ends what is open with those that `judge` refuses by now. */
@@ -170,7 +171,7 @@ export class Peers {
   /** To be called when `judge` knows more than it did: what nodes have open was allowed by what it knew then. */
   reconsider(): void {
     this.#connections.reconsider(
-      new Unavailable('peer-disconnected', {
+      rpcError('peer-disconnected', {
         reason: 'the node was removed or demoted, or has another certificate now',
       }),
     );
@@ -181,7 +182,7 @@ export class Peers {
    * any connection.
    */
   renew(): void {
-    this.#connections.renew(new Unavailable('peer-disconnected', { reason: 'it has a new certificate' }));
+    this.#connections.renew(rpcError('peer-disconnected', { reason: 'it has a new certificate' }));
   }
 
   /** Open connections, of strangers too. */
@@ -201,7 +202,7 @@ export class Peers {
   }
 
   close(reason: string): void {
-    this.#connections.close(new Unavailable('peer-disconnected', { reason }));
+    this.#connections.close(rpcError('peer-disconnected', { reason }));
     this.#refusals.stop();
   }
 

@@ -1,4 +1,4 @@
-import type { Cancel, Clock, Refusal } from '../../../base/index.ts';
+import type { Cancel, Clock, RucheError } from '../../../base/index.ts';
 import type { NodeId } from '../../../model/index.ts';
 
 /** Something that was refused to another machine. */
@@ -35,7 +35,7 @@ export class RefusalLog {
     this.#tell = tell;
   }
 
-  note(who: Omit<RefusalEvent, 'code' | 'reason' | 'repeated'>, why: Refusal): void {
+  note(who: Omit<RefusalEvent, 'code' | 'reason' | 'repeated'>, why: RucheError): void {
     if (this.#isStopped) return;
     const { nodeId, address, method } = who;
     const known = `${address} ${nodeId} ${method} ${why.code}`;

@@ -1,4 +1,5 @@
-import { Refusal } from '../../../base/index.ts';
+import { RucheError } from '../../../base/index.ts';
+import { rpcError } from '../../errors.ts';
 import type { Caller, From } from '../../protocol/method.ts';
 import type { Lane } from '../framing/hello.ts';
 import type { Service } from '../streams/server.ts';
@@ -25,13 +26,13 @@ export class Services {
   /** Throws why the other side may not call this. It is judged now: a node may have lost its role since it connected. */
   admit(name: string, lane: Lane, remote: Remote): Admitted {
     const service = this.#services.get(name);
-    if (service === undefined) throw new Refusal('method-unknown', { method: JSON.stringify(name.slice(0, 64)) });
+    if (service === undefined) throw rpcError('method-unknown', { method: JSON.stringify(name.slice(0, 64)) });
     const { method } = service;
     const caller = this.judge(remote, !method.callers.includes('expired'));
-    if (caller instanceof Refusal) throw caller;
+    if (caller instanceof RucheError) throw caller;
     if (!method.callers.includes(caller))
-      throw new Refusal('method-forbidden', { method: name, caller, callers: method.callers.join(', ') });
-    if (method.lane !== lane) throw new Refusal('method-lane', { method: name, lane: method.lane });
+      throw rpcError('method-forbidden', { method: name, caller, callers: method.callers.join(', ') });
+    if (method.lane !== lane) throw rpcError('method-lane', { method: name, lane: method.lane });
     const { certificate, address } = remote;
     return { service, from: { caller, nodeId: certificate?.nodeId, certificate, address } };
   }
@@ -46,7 +47,7 @@ export class Services {
   }
 
   /** What the other side is now; or why it is nobody. */
-  judge({ certificate, problem }: Remote, mustHaveBegun = false): Caller | Refusal {
+  judge({ certificate, problem }: Remote, mustHaveBegun = false): Caller | RucheError {
     if (problem !== undefined) return problem;
     return certificate === undefined ? 'stranger' : this.#judge(certificate, mustHaveBegun);
   }

@@ -1,4 +1,5 @@
-import { type Clock, messageOf, Unavailable } from '../../../base/index.ts';
+import { baseError, type Clock, messageOf } from '../../../base/index.ts';
+import { rpcError } from '../../errors.ts';
 
 export interface Patience {
   readonly clock: Clock;
@@ -13,11 +14,9 @@ export function until<T>(promise: Promise<T>, { clock, timeoutMs, signal, what }
   return new Promise((resolve, reject) => {
     const onAbort = (): void => {
       const cause = signal?.reason;
-      end(() => reject(new Unavailable('call-cancelled', { method: what, reason: messageOf(cause), cause })));
+      end(() => reject(rpcError('call-cancelled', { method: what, reason: messageOf(cause), cause })));
     };
-    const cancel = clock.after(timeoutMs, () =>
-      end(() => reject(new Unavailable('deadline-passed', { what, timeoutMs }))),
-    );
+    const cancel = clock.after(timeoutMs, () => end(() => reject(baseError('deadline-passed', { what, timeoutMs }))));
     const end = (settle: () => void): void => {
       cancel();
       signal?.removeEventListener('abort', onAbort);

@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest';
-import { Refusal, Unavailable } from '../../../base/index.ts';
+import { agentError } from '../../../agent/index.ts';
+import { isRetryable } from '../../../base/index.ts';
+import { embeddedError } from '../../../engine/index.ts';
 import { memoryCluster } from '../../testing/cluster.ts';
 import { a, arrived, b, bytesOf, echo, textOf, w } from '../../testing/sample-methods.ts';
 
@@ -27,8 +29,8 @@ test('a call is answered, and the handler knows whose it is', async () => {
 test('a refusal arrives as it was thrown, an outage as one; of a bug the caller learns only that there was one', async () => {
   const { client, server, failures } = pair();
   const errors = [
-    new Refusal('container-unknown', { name: 'web' }),
-    new Unavailable('session-lost', { reason: 'x' }),
+    embeddedError('container-unknown', { name: 'web' }),
+    agentError('session-lost', { reason: 'x' }),
     new Error('secret'),
   ];
   server.answer(echo, (request) => {
@@ -36,7 +38,7 @@ test('a refusal arrives as it was thrown, an outage as one; of a bug the caller 
   });
   const call = (which: number) => client.call(a, echo, bytesOf(String(which))).catch((error) => error);
   expect(await call(0)).toEqual(errors[0]);
-  expect(await call(1)).toBeInstanceOf(Unavailable);
+  expect(await call(1)).toSatisfy(isRetryable);
   expect((await call(2)).message).toBe('the other node failed at this call: its log says why');
   expect(failures).toEqual([errors[2]]);
 });

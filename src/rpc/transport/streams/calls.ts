@@ -1,4 +1,5 @@
-import { type Instant, messageOf, Refusal, Unavailable } from '../../../base/index.ts';
+import { baseError, type Instant, messageOf, type RucheError } from '../../../base/index.ts';
+import { rpcError } from '../../errors.ts';
 import type { CallMethod, From } from '../../protocol/method.ts';
 import { frameKinds, LAST, MAX_BODY_BYTES, WHOLE } from '../framing/frames.ts';
 import type { Carrier, Party } from './stream-handler.ts';
@@ -48,11 +49,11 @@ export class PendingCall<Answer> implements Party {
 
   readonly #onAbort = (): void => {
     const cause = this.#signal?.reason;
-    this.#giveUp(new Unavailable('call-cancelled', { method: this.#method.name, reason: messageOf(cause), cause }));
+    this.#giveUp(rpcError('call-cancelled', { method: this.#method.name, reason: messageOf(cause), cause }));
   };
 
   take(flags: number, body: Buffer): void {
-    if (flags !== (WHOLE | LAST)) throw new Refusal('frame-refused', { problem: 'an answer in pieces' });
+    if (flags !== (WHOLE | LAST)) throw rpcError('frame-refused', { problem: 'an answer in pieces' });
     this.#carrier.release(this.#id);
     this.#signal?.removeEventListener('abort', this.#onAbort);
     try {
@@ -62,16 +63,16 @@ export class PendingCall<Answer> implements Party {
     }
   }
 
-  fail(why: Refusal): void {
+  fail(why: RucheError): void {
     this.#signal?.removeEventListener('abort', this.#onAbort);
     this.#reject(why);
   }
 
   expire(): void {
-    this.#giveUp(new Unavailable('deadline-passed', { what: this.#method.name, timeoutMs: this.#timeoutMs }));
+    this.#giveUp(baseError('deadline-passed', { what: this.#method.name, timeoutMs: this.#timeoutMs }));
   }
 
-  #giveUp(why: Refusal): void {
+  #giveUp(why: RucheError): void {
     this.#carrier.reset(this.#id, why);
     this.fail(why);
   }
@@ -98,7 +99,7 @@ export class ServedCall implements Party, CallContext {
   readonly #options: ServedCallOptions;
   /** Made when somebody asks: it costs as much as the rest of a call. */
   #controller: AbortController | undefined;
-  #why: Refusal | undefined;
+  #why: RucheError | undefined;
 
   constructor(options: ServedCallOptions) {
     this.#options = options;
@@ -150,10 +151,10 @@ export class ServedCall implements Party, CallContext {
   }
 
   take(): void {
-    throw new Refusal('frame-refused', { problem: 'more than one request in a call' });
+    throw rpcError('frame-refused', { problem: 'more than one request in a call' });
   }
 
-  fail(why: Refusal): void {
+  fail(why: RucheError): void {
     this.#why = why;
     this.#controller?.abort(why);
   }
@@ -162,12 +163,12 @@ export class ServedCall implements Party, CallContext {
   expire(): void {
     const { carrier, id, timeoutMs } = this.#options;
     carrier.release(id);
-    this.fail(new Unavailable('deadline-passed', { what: 'the call', timeoutMs }));
+    this.fail(baseError('deadline-passed', { what: 'the call', timeoutMs }));
   }
 }
 
 /** A call's bytes go in one frame. */
 export function checkSize(kind: string, bytes: Uint8Array): void {
   const limitBytes = MAX_BODY_BYTES - 128;
-  if (bytes.length > limitBytes) throw new Refusal('message-too-large', { kind, sizeBytes: bytes.length, limitBytes });
+  if (bytes.length > limitBytes) throw rpcError('message-too-large', { kind, sizeBytes: bytes.length, limitBytes });
 }

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { type Random, Refusal, SeededRandom } from '../../../base/index.ts';
+import { type Random, RucheError, SeededRandom } from '../../../base/index.ts';
+import { embeddedError } from '../../../engine/index.ts';
 import { memoryCluster } from '../../testing/cluster.ts';
 import { a, arrived, bytesOf, echo, talk } from '../../testing/sample-methods.ts';
 import { TestLink } from '../../testing/test-link.ts';
@@ -48,7 +49,7 @@ async function captured(): Promise<{ readonly up: readonly Buffer[]; readonly do
 
 function serve(peers: Peers): void {
   peers.answer(echo, (request) => {
-    if (request.length === 1) throw new Refusal('container-unknown', { name: 'web' });
+    if (request.length === 1) throw embeddedError('container-unknown', { name: 'web' });
     return request;
   });
   peers.accept(talk, async (stream) => {
@@ -126,7 +127,7 @@ test('damaged bytes end a connection or a call, and never anything else', async 
     link.listener?.closed('the test has seen enough');
     client.close('the test has seen enough');
     const result = await using;
-    expect(result === undefined || result instanceof Refusal).toBe(true);
+    expect(result === undefined || result instanceof RucheError).toBe(true);
   }
   expect(cluster.failures).toEqual([]);
 });

@@ -1,7 +1,8 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
-import { Refusal } from '../../../base/index.ts';
+import { RucheError } from '../../../base/index.ts';
+import { embeddedError } from '../../../engine/index.ts';
 import { agentJoin } from '../../protocol/agent-methods.ts';
 import { nothing } from '../../protocol/codec.ts';
 import type { StreamMethod } from '../../protocol/method.ts';
@@ -57,7 +58,7 @@ test('a stream that was given up counts until its handler is through: opened and
   });
   const openAndReset = async (): Promise<void> => {
     const stream = await client.open(a, talk, bytesOf('x'));
-    stream.reset(new Refusal('container-unknown', { name: 'x' }));
+    stream.reset(embeddedError('container-unknown', { name: 'x' }));
     await arrived();
   };
   for (let round = 0; round < 3 * talk.mostOpen; round++) await openAndReset();
@@ -180,5 +181,5 @@ test('nonsense that is read when its connection is gone is refused like any othe
   frame(frameKinds.data, FLOW | WHOLE | LAST, 1, Uint8Array.of(9, 9, 9));
   link.listener?.data(say());
   link.listener?.closed('the stranger ran away');
-  await expect(Array.fromAsync(stream)).rejects.toBeInstanceOf(Refusal);
+  await expect(Array.fromAsync(stream)).rejects.toBeInstanceOf(RucheError);
 });

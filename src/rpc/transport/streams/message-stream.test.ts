@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Refusal } from '../../../base/index.ts';
+import { embeddedError } from '../../../engine/index.ts';
 import { memoryCluster } from '../../testing/cluster.ts';
 import { a, arrived, bulkTalk, bytesOf, echo, talk, textOf, w } from '../../testing/sample-methods.ts';
 import type { Stream } from './message-stream.ts';
@@ -52,7 +52,7 @@ test('a stream that is given up says why at both ends, after what had arrived', 
   const { near, far } = await pair();
   await near.send(bytesOf('first'));
   await arrived();
-  near.reset(new Refusal('container-unknown', { name: 'web' }));
+  near.reset(embeddedError('container-unknown', { name: 'web' }));
   await arrived();
   expect(textOf(await far.receive())).toBe('first');
   await expect(far.receive()).rejects.toMatchObject({ code: 'container-unknown' });
@@ -86,7 +86,7 @@ test('who does not wait is refused, and may ask first', async () => {
       (error) => error.code,
     ),
   );
-  near.reset(new Refusal('container-unknown', { name: 'x' }));
+  near.reset(embeddedError('container-unknown', { name: 'x' }));
   expect(new Set(await Promise.all(results))).toEqual(new Set(['sent', 'queue-full', 'container-unknown']));
 });
 
@@ -136,7 +136,7 @@ test('a message longer than its method allows is refused to its sender', async (
 test('a handler that throws gives the stream up', async () => {
   const { server, client, failures } = await pair();
   server.accept(talk, async () => {
-    throw new Refusal('container-unknown', { name: 'web' });
+    throw embeddedError('container-unknown', { name: 'web' });
   });
   const refused = await client.open(a, talk, bytesOf('x'));
   await expect(refused.receive()).rejects.toMatchObject({ code: 'container-unknown' });
@@ -164,7 +164,7 @@ test.each(['read', 'given up'])('a backlog lasts until the stream is %s', async 
   expect(backlog).toBeDefined();
   expect(far.arrivedBytes).toBeGreaterThan(1);
   if (how === 'read') await far.receive();
-  else far.reset(new Refusal('container-unknown', { name: 'web' }));
+  else far.reset(embeddedError('container-unknown', { name: 'web' }));
   await backlog;
   expect(near.backlog()).toBeUndefined();
 });

@@ -1,4 +1,5 @@
-import { Refusal, Unavailable } from '../../../base/index.ts';
+import { baseError, RucheError } from '../../../base/index.ts';
+import { rpcError } from '../../errors.ts';
 import type { Codec } from '../../protocol/codec.ts';
 import { frameKinds, LAST, WHOLE } from '../framing/frames.ts';
 import type { Pool } from './byte-budget.ts';
@@ -34,9 +35,9 @@ export interface Stream<Send, Receive> {
   receive(): Promise<Receive | undefined>;
   [Symbol.asyncIterator](): AsyncGenerator<Receive, void, undefined>;
   /** Gives the stream up, both ways; the other side is told why. Does nothing when it is over. */
-  reset(why: Refusal): void;
+  reset(why: RucheError): void;
   /** Once: why it was given up, by either side or a lost connection; or nothing, when both sides have ended it. */
-  readonly closed: Promise<Refusal | undefined>;
+  readonly closed: Promise<RucheError | undefined>;
 }
 
 export interface StreamLimits {
@@ -69,11 +70,11 @@ const done = Promise.resolve();
 
 export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Party, Source {
   readonly deadline = Number.POSITIVE_INFINITY;
-  readonly closed: Promise<Refusal | undefined>;
+  readonly closed: Promise<RucheError | undefined>;
   arrivedBytes = 0;
   readonly #options: StreamOptions<Send, Receive>;
-  readonly #settleClosed: (why: Refusal | undefined) => void;
-  #why: Refusal | undefined;
+  readonly #settleClosed: (why: RucheError | undefined) => void;
+  #why: RucheError | undefined;
 
   readonly #queue: Uint8Array[] = [];
   /** Bytes of the first message in the queue that have left. */
@@ -101,7 +102,7 @@ export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Part
 
   constructor(options: StreamOptions<Send, Receive>) {
     this.#options = options;
-    const { promise, resolve } = Promise.withResolvers<Refusal | undefined>();
+    const { promise, resolve } = Promise.withResolvers<RucheError | undefined>();
     this.closed = promise;
     this.#settleClosed = resolve;
     this.#giveBack(options.limits.windowBytes - FIRST_CREDIT_BYTES);
@@ -111,7 +112,7 @@ export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Part
     const { name, limits } = this.#options;
     if (this.#why !== undefined) return Promise.reject(this.#why);
     if (this.#queuedBytes > limits.queueBytes)
-      return Promise.reject(new Unavailable('queue-full', { what: name, limit: limits.queueBytes }));
+      return Promise.reject(baseError('queue-full', { what: name, limit: limits.queueBytes }));
     try {
       this.#push(message);
     } catch (error) {
@@ -152,14 +153,14 @@ export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Part
     for (let next = await this.receive(); next !== undefined; next = await this.receive()) yield next;
   }
 
-  reset(why: Refusal): void {
+  reset(why: RucheError): void {
     if (this.#why !== undefined || this.#isOver) return;
     this.#options.carrier.reset(this.#options.id, why);
     this.fail(why);
   }
 
   /** As `reset`, for what the other side did wrong. */
-  #refuse(why: Refusal): void {
+  #refuse(why: RucheError): void {
     if (this.#why !== undefined) return;
     this.#options.carrier.refuse(this.#options.id, this.#options.name, why);
     this.fail(why);
@@ -219,7 +220,7 @@ export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Part
     if (this.#pieceBytes > this.#options.limits.messageBytes) {
       const { name, limits } = this.#options;
       const facts = { kind: name, sizeBytes: this.#pieceBytes, limitBytes: limits.messageBytes };
-      this.#refuse(new Refusal('message-too-large', facts));
+      this.#refuse(rpcError('message-too-large', facts));
       return;
     }
     if (isWhole) this.#complete(body);
@@ -234,7 +235,7 @@ export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Part
     if (this.#queue.length > 0) this.#enqueue();
   }
 
-  fail(why: Refusal): void {
+  fail(why: RucheError): void {
     if (this.#why !== undefined || this.#isOver) return;
     this.#why = why;
     this.#queue.length = 0;
@@ -253,10 +254,10 @@ export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Part
 
   #push(message: Send): void {
     const { name, sends, limits } = this.#options;
-    if (this.#hasEnded) throw new Refusal('stream-ended', { name });
+    if (this.#hasEnded) throw rpcError('stream-ended', { name });
     const bytes = sends.encode(message);
     if (bytes.byteLength > limits.messageBytes)
-      throw new Refusal('message-too-large', {
+      throw rpcError('message-too-large', {
         kind: name,
         sizeBytes: bytes.byteLength,
         limitBytes: limits.messageBytes,
@@ -304,7 +305,7 @@ export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Part
   #hold(piece: Uint8Array): void {
     const { unfinished } = this.#options;
     if (unfinished?.take(piece.length) === false) {
-      this.#refuse(new Unavailable('queue-full', { what: 'all strangers together', limit: unfinished.mostBytes }));
+      this.#refuse(baseError('queue-full', { what: 'all strangers together', limit: unfinished.mostBytes }));
       return;
     }
     if (unfinished !== undefined) this.#pooledBytes += piece.length;
@@ -324,7 +325,7 @@ export class MessageStream<Send, Receive> implements Stream<Send, Receive>, Part
       return this.#options.receives.decode(bytes);
     } catch (error) {
       // Nothing after an unreadable message can be trusted to be meant so.
-      if (error instanceof Refusal) this.#refuse(error);
+      if (error instanceof RucheError) this.#refuse(error);
       throw error;
     }
   }
@@ -371,6 +372,6 @@ function ownBytes(body: Buffer): Uint8Array {
   return body.buffer.byteLength > 2 * body.length ? new Uint8Array(body) : body;
 }
 
-function odd(problem: string): Refusal {
-  return new Refusal('frame-refused', { problem });
+function odd(problem: string): RucheError {
+  return rpcError('frame-refused', { problem });
 }

@@ -1,4 +1,5 @@
-import { type Clock, Refusal, Unavailable } from '../../../base/index.ts';
+import { baseError, type Clock, RucheError } from '../../../base/index.ts';
+import { rpcError } from '../../errors.ts';
 import type { From, Method } from '../../protocol/method.ts';
 import type { Pool } from './byte-budget.ts';
 import { type CallContext, ServedCall } from './calls.ts';
@@ -62,7 +63,7 @@ export class Serving {
     const { name, limits, up, down } = method;
     const opened = new MessageStream({ id: stream, name, carrier, sends: down, receives: up, limits, unfinished });
     begin(stream, opened);
-    opened.closed.then((why) => call.fail(why ?? new Unavailable('stream-ended', { name })));
+    opened.closed.then((why) => call.fail(why ?? rpcError('stream-ended', { name })));
     const handled = this.#hand(service, decoded, { call, opened });
     Promise.all([handled, opened.closed]).then(() => this.#finish(method));
   }
@@ -76,16 +77,16 @@ export class Serving {
     try {
       await service.handle(request, call, opened);
     } catch (error) {
-      if (!(error instanceof Refusal)) this.#options.failed(service.method.name, error);
-      opened.reset(error instanceof Refusal ? error : new Unavailable('call-failed'));
+      if (!(error instanceof RucheError)) this.#options.failed(service.method.name, error);
+      opened.reset(error instanceof RucheError ? error : rpcError('call-failed'));
     }
   }
 
   #check(method: Method): void {
     const { most } = this.#options;
-    if (this.#count >= most) throw new Unavailable('queue-full', { what: 'this connection', limit: most });
+    if (this.#count >= most) throw baseError('queue-full', { what: 'this connection', limit: most });
     if ((this.#open.get(method) ?? 0) >= method.mostOpen)
-      throw new Unavailable('queue-full', { what: method.name, limit: method.mostOpen });
+      throw baseError('queue-full', { what: method.name, limit: method.mostOpen });
   }
 
   #add(method: Method, by: number): void {
@@ -95,6 +96,6 @@ export class Serving {
 
   #finish(method: Method, error?: unknown): void {
     this.#add(method, -1);
-    if (error !== undefined && !(error instanceof Refusal)) this.#options.failed(method.name, error);
+    if (error !== undefined && !(error instanceof RucheError)) this.#options.failed(method.name, error);
   }
 }

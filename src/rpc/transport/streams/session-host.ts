@@ -1,4 +1,4 @@
-import type { Refusal } from '../../../base/index.ts';
+import type { RucheError } from '../../../base/index.ts';
 import type { From } from '../../protocol/method.ts';
 import type { Pool } from './byte-budget.ts';
 import type { Service } from './server.ts';
@@ -23,10 +23,10 @@ export interface SessionHost {
   /** Both have said who they are, and understand each other. */
   greeted(session: Session): void;
   /** The other side did what it must not. */
-  refused(session: Session, method: string | undefined, why: Refusal): void;
+  refused(session: Session, method: string | undefined, why: RucheError): void;
   /** A handler failed, which is a bug here. */
   failed(method: string, error: unknown): void;
   /** The other side needs a bulk connection and can't open one itself. */
   dial(session: Session): void;
-  closed(session: Session, why: Refusal): void;
+  closed(session: Session, why: RucheError): void;
 }

@@ -1,4 +1,5 @@
-import { assert, type Cancel, type Clock, Refusal, Unavailable } from '../../../base/index.ts';
+import { assert, baseError, type Cancel, type Clock, RucheError } from '../../../base/index.ts';
+import { rpcError } from '../../errors.ts';
 import { decodeRefusal, encodeRefusal } from '../../protocol/error-codec.ts';
 import type { CallMethod, Method, StreamMethod } from '../../protocol/method.ts';
 import type { Schedule } from '../agent/memory-transport.ts';
@@ -58,7 +59,7 @@ export class Session implements Carrier {
   /** What the other side has asked for since the last tick. */
   #asked = 0;
   #hello: Hello | undefined;
-  #why: Refusal | undefined;
+  #why: RucheError | undefined;
   #cancelLinger: Cancel = () => undefined;
 
   constructor(options: SessionOptions) {
@@ -81,7 +82,7 @@ export class Session implements Carrier {
       data: (piece) => this.#read(piece),
       closed: (reason) => {
         this.#cancelLinger();
-        this.#lose(new Unavailable('connection-lost', { reason }));
+        this.#lose(rpcError('connection-lost', { reason }));
       },
     });
     if (lane !== undefined) this.#greet(lane);
@@ -101,7 +102,7 @@ export class Session implements Carrier {
   }
 
   /** Why it is closed. */
-  get why(): Refusal | undefined {
+  get why(): RucheError | undefined {
     return this.#why;
   }
 
@@ -159,7 +160,7 @@ export class Session implements Carrier {
     this.#asked = 0;
     this.#silentTicks++;
     if (this.#silentTicks >= (this.#hello === undefined ? GREET_WITHIN_TICKS : GIVE_UP_AFTER_TICKS))
-      this.cut(new Unavailable('connection-lost', { reason: `nothing was heard for ${this.#silentTicks} s` }));
+      this.cut(rpcError('connection-lost', { reason: `nothing was heard for ${this.#silentTicks} s` }));
     else if (this.#silentTicks >= ASK_AFTER_TICKS && this.#hello !== undefined) {
       this.writer.head(frameKinds.ping, 0, 0, 0);
       this.wake();
@@ -167,7 +168,7 @@ export class Session implements Carrier {
   }
 
   /** Ends the connection and all that is open on it; the other side is told why, if it listens. */
-  close(why: Refusal): void {
+  close(why: RucheError): void {
     if (this.isClosed) return;
     const { link, clock } = this.#options;
     const mayTell = this.isDialler || this.#hello !== undefined;
@@ -179,7 +180,7 @@ export class Session implements Carrier {
   }
 
   /** As `close` without last words: for a side that does not listen. */
-  cut(why: Refusal): void {
+  cut(why: RucheError): void {
     this.#options.link.destroy();
     this.#lose(why);
   }
@@ -196,7 +197,7 @@ export class Session implements Carrier {
     if (this.#parties.delete(stream)) this.#writeReset(stream, why);
   }
 
-  refuse(stream: number, method: string, why: Refusal): void {
+  refuse(stream: number, method: string, why: RucheError): void {
     this.reset(stream, why);
     this.#options.host.refused(this, method, why);
   }
@@ -215,7 +216,7 @@ export class Session implements Carrier {
     const onWritten = (waitingBytes: number): void => {
       if (waitingBytes <= limits.waitingBytes) return;
       const reason = `${waitingBytes} bytes were waiting: the other side does not keep up`;
-      this.cut(new Unavailable('connection-lost', { reason }));
+      this.cut(rpcError('connection-lost', { reason }));
     };
     return new Outbox({ link, soon, windowBytes: UNDER_WAY_BYTES[lane], onWritten });
   }
@@ -229,10 +230,9 @@ export class Session implements Carrier {
 
   /** Writes the frame that opens a call or a stream; gives its number. */
   #begin({ name }: Method, request: Uint8Array, timeoutMs: number): number {
-    if (this.#why !== undefined)
-      throw new Unavailable('peer-unreachable', { reason: this.#why.message, cause: this.#why });
+    if (this.#why !== undefined) throw rpcError('peer-unreachable', { reason: this.#why.message, cause: this.#why });
     assert(this.#hello !== undefined, 'nothing is called before both sides have greeted');
-    if (this.#parties.size >= MAX_OPEN) throw new Unavailable('queue-full', { what: name, limit: MAX_OPEN });
+    if (this.#parties.size >= MAX_OPEN) throw baseError('queue-full', { what: name, limit: MAX_OPEN });
     checkSize(name, request);
     const id = this.#freeNumber();
     const { writer } = this;
@@ -259,7 +259,7 @@ export class Session implements Carrier {
     try {
       this.#reader.push(piece);
     } catch (error) {
-      if (!(error instanceof Refusal)) throw error;
+      if (!(error instanceof RucheError)) throw error;
       // What stands behind a last word is nobody's.
       if (this.isClosed) return;
       this.#options.host.refused(this, undefined, error);
@@ -327,7 +327,7 @@ export class Session implements Carrier {
       this.#serving.serve(service, from, { stream, request: body.subarray(nameEnd), timeoutMs: body.readUInt32BE(0) });
     } catch (error) {
       this.#writeReset(stream, error);
-      if (!(error instanceof Refusal)) throw error;
+      if (!(error instanceof RucheError)) throw error;
       host.refused(this, name, error);
     }
   }
@@ -364,19 +364,19 @@ export class Session implements Carrier {
     this.writer.bytes(bytes);
   }
 
-  #lose(why: Refusal): void {
+  #lose(why: RucheError): void {
     if (this.isClosed) return;
     this.#why = why;
     this.#deadlines.stop();
     this.#outbox.finish();
     const parties = [...this.#parties.values()];
     this.#parties.clear();
-    const lost = new Unavailable('connection-lost', { reason: why.message, cause: why });
+    const lost = rpcError('connection-lost', { reason: why.message, cause: why });
     for (const party of parties) party.fail(why.code === 'connection-lost' ? why : lost);
     this.#options.host.closed(this, why);
   }
 }
 
-function odd(problem: string): Refusal {
-  return new Refusal('frame-refused', { problem });
+function odd(problem: string): RucheError {
+  return rpcError('frame-refused', { problem });
 }

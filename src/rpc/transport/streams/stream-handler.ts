@@ -1,4 +1,4 @@
-import type { Instant, Refusal } from '../../../base/index.ts';
+import type { Instant, RucheError } from '../../../base/index.ts';
 import type { FrameWriter } from '../framing/frames.ts';
 
 /** What stands behind a stream number at one side: a call that was made, one that is served, or a stream of messages. */
@@ -11,7 +11,7 @@ export interface Party {
   /** The other side has room for so many bytes more. */
   grant?(bytes: number): void;
   /** The other side gave it up, or the connection is lost. The number is free already. */
-  fail(why: Refusal): void;
+  fail(why: RucheError): void;
 }
 
 /** What a party needs of its connection. */
@@ -23,7 +23,7 @@ export interface Carrier {
   /** Tells the other side that the stream is given up, and frees its number. */
   reset(stream: number, why: unknown): void;
   /** As `reset`, for what the other side did wrong: it is noted. */
-  refuse(stream: number, method: string, why: Refusal): void;
+  refuse(stream: number, method: string, why: RucheError): void;
   /** Both sides have said all. */
   release(stream: number): void;
 }

@@ -1,6 +1,6 @@
 import { constants } from 'node:crypto';
 import type { ConnectionOptions, SecureContextOptions, TLSSocket } from 'node:tls';
-import { Refusal } from '../../../base/index.ts';
+import { rpcError } from '../../errors.ts';
 import type { Remote, ShownCertificate } from '../peers/network.ts';
 
 /** Reads the certificate that the other end has shown; nothing when it is none of a node. */
@@ -30,8 +30,7 @@ export function remoteOf(socket: TLSSocket, address: string, shown: ReadShown): 
   const certificate = socket.getPeerX509Certificate();
   if (certificate === undefined) return { address };
   const read = shown({ getPeerX509Certificate: () => certificate });
-  if (read === undefined)
-    return { address, problem: new Refusal('certificate-refused', { problem: 'it is no node’s' }) };
+  if (read === undefined) return { address, problem: rpcError('certificate-refused', { problem: 'it is no node’s' }) };
   const { authorized: isTrusted, authorizationError } = socket;
   return { address, certificate: { ...read, isTrusted, ...(!isTrusted && { problem: String(authorizationError) }) } };
 }

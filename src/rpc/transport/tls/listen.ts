@@ -1,7 +1,8 @@
 import { createServer, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer, type SecureContextOptions } from 'node:tls';
-import { type Clock, messageOf, Refusal } from '../../../base/index.ts';
+import { type Clock, messageOf } from '../../../base/index.ts';
 import { peerOf } from '../../../model/index.ts';
+import { rpcError } from '../../errors.ts';
 import type { Arrival } from '../peers/network.ts';
 import type { Peers } from '../peers/peers.ts';
 import { Gate, type GateLimits, keyOf, placeNameOf } from './connection-limiter.ts';
@@ -46,7 +47,7 @@ export interface TlsListener {
 export async function listenTls(options: ListenOptions): Promise<TlsListener> {
   const { host, port, peers, others = new Map(), clock, shown } = options;
   const refuse = (address: string, problem: string, cause?: Error): void =>
-    peers.noteRefused(address, new Refusal('handshake-failed', { problem, ...(cause && { cause }) }));
+    peers.noteRefused(address, rpcError('handshake-failed', { problem, ...(cause && { cause }) }));
   const gate = new Gate({ clock, refuse, ...(options.limits && { limits: options.limits }) });
   const turns = new HandshakeTurns();
   const secured = createTlsServer({
@@ -108,7 +109,7 @@ function onFirstBytes(socket: Socket, then: () => void): void {
 function listen(server: Server, host: string, port: number): Promise<void> {
   return new Promise((resolve, reject) => {
     server.once('error', (cause) =>
-      reject(new Refusal('rpc-listen-failed', { address: `${host}:${port}`, reason: messageOf(cause), cause })),
+      reject(rpcError('rpc-listen-failed', { address: `${host}:${port}`, reason: messageOf(cause), cause })),
     );
     server.listen({ host, port, backlog: BACKLOG }, () => {
       server.removeAllListeners('error');

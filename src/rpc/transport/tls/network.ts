@@ -1,5 +1,6 @@
 import { connect } from 'node:tls';
-import { type Cancel, type Clock, messageOf, Unavailable } from '../../../base/index.ts';
+import { baseError, type Cancel, type Clock, messageOf } from '../../../base/index.ts';
+import { rpcError } from '../../errors.ts';
 import type { Arrival, Network } from '../peers/network.ts';
 import { remoteOf, strict, type TlsMeans } from './credentials.ts';
 import { TlsLink } from './link.ts';
@@ -30,13 +31,13 @@ function dial(address: string, { options, shown, clock }: Dial, signal: AbortSig
     const fail = (cause: unknown): void => {
       settle();
       socket.on('error', () => undefined).destroy();
-      reject(new Unavailable('connection-refused', { address: `${address} (${messageOf(cause)})`, cause }));
+      reject(rpcError('connection-refused', { address: `${address} (${messageOf(cause)})`, cause }));
     };
     const onAbort = (): void => fail(signal.reason);
     const timeOut = (timeoutMs: number): Cancel => {
       let isDue = true;
       const late = (): void => {
-        if (isDue) fail(new Unavailable('deadline-passed', { what: 'connecting', timeoutMs }));
+        if (isDue) fail(baseError('deadline-passed', { what: 'connecting', timeoutMs }));
       };
       // What came while this process was busy is heard first.
       const cancel = clock.after(timeoutMs, () => setImmediate(late));

@@ -1,4 +1,5 @@
-import { messageOf, Refusal } from '../../../../base/index.ts';
+import { messageOf, type RucheError } from '../../../../base/index.ts';
+import { imageError } from '../errors.ts';
 
 /** Reads a JSON document that others wrote field by field; the first field of a wrong type is named in the error. */
 export class JsonFields {
@@ -76,8 +77,8 @@ export class JsonFields {
     return Object.keys(this.#fields);
   }
 
-  wrong(why: string): Refusal {
-    return new Refusal('image-document-invalid', { where: this.#where, why });
+  wrong(why: string): RucheError {
+    return imageError('image-document-invalid', { where: this.#where, why });
   }
 }
 
@@ -86,6 +87,6 @@ export function parseJson(bytes: Uint8Array | string, where: string): unknown {
   try {
     return JSON.parse(typeof bytes === 'string' ? bytes : new TextDecoder('utf-8', { fatal: true }).decode(bytes));
   } catch (error) {
-    throw new Refusal('image-document-invalid', { where, why: messageOf(error), cause: error });
+    throw imageError('image-document-invalid', { where, why: messageOf(error), cause: error });
   }
 }

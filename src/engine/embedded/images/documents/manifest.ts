@@ -1,5 +1,5 @@
-import { Refusal } from '../../../../base/index.ts';
 import { type Digest, parseDigest } from '../digest.ts';
+import { imageError } from '../errors.ts';
 import { MAX_LAYERS } from './image-config.ts';
 import { JsonFields } from './json.ts';
 import { type Platform, platformName, platformRank } from './platform.ts';
@@ -87,7 +87,7 @@ export function choosePlatform(entries: readonly ManifestEntry[], platform: Plat
       bestRank = rank;
     }
   }
-  if (best === undefined) throw new Refusal('registry-no-platform', { platform: platformName(platform) });
+  if (best === undefined) throw imageError('registry-no-platform', { platform: platformName(platform) });
   return best;
 }
 

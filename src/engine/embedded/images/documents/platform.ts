@@ -1,5 +1,5 @@
 import { arch } from 'node:process';
-import { Refusal } from '../../../../base/index.ts';
+import { imageError } from '../errors.ts';
 
 /** In Go's words: linux, amd64, v8. */
 export interface Platform {
@@ -32,7 +32,7 @@ export function hostPlatform(): Platform {
 
 /** Reads `os[/arch[/variant]]` as people write it; what is left out is the host's. */
 export function parsePlatform(text: string, host: Platform): Platform {
-  const refused = () => new Refusal('image-platform-invalid', { platform: text });
+  const refused = () => imageError('image-platform-invalid', { platform: text });
   const parts = text.toLowerCase().split('/');
   if (parts.length > 3 || parts.some((part) => !/^[a-z0-9_.-]+$/.test(part))) throw refused();
   const [first = '', second, third] = parts;

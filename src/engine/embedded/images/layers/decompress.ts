@@ -1,7 +1,9 @@
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { constants, createGunzip, createZstdDecompress } from 'node:zlib';
-import { messageOf, Refusal } from '../../../../base/index.ts';
+import { messageOf } from '../../../../base/index.ts';
+import { embeddedError } from '../../errors.ts';
+import { imageError } from '../errors.ts';
 import { ByteReader } from '../tar/byte-reader.ts';
 
 /** Long enough for every magic number below. */
@@ -18,7 +20,7 @@ function compressionOf(start: Buffer): Compression {
   if (magic.startsWith('\x1f\x8b')) return 'gzip';
   if (magic.startsWith('\x28\xb5\x2f\xfd')) return 'zstd';
   const other = UNSUPPORTED.find(([each]) => magic.startsWith(each));
-  if (other !== undefined) throw new Refusal('image-compression-unknown', { compression: other[1] });
+  if (other !== undefined) throw imageError('image-compression-unknown', { compression: other[1] });
   return 'none';
 }
 
@@ -67,7 +69,7 @@ async function* decoded(source: AsyncIterable<Buffer>, compression: 'gzip' | 'zs
     await feeding;
   } catch (error) {
     throw error instanceof Error && 'code' in error && /^(Z_|ERR_Z|ZSTD_|ERR_ZSTD)/.test(String(error.code))
-      ? new Refusal('image-archive-invalid', { why: `broken ${compression} data: ${messageOf(error)}`, cause: error })
+      ? embeddedError('image-archive-invalid', { why: `broken ${compression} data: ${messageOf(error)}`, cause: error })
       : error;
   } finally {
     decoder.destroy();

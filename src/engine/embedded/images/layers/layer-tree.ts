@@ -1,4 +1,5 @@
-import { Refusal } from '../../../../base/index.ts';
+import type { RucheError } from '../../../../base/index.ts';
+import { imageError } from '../errors.ts';
 import type { TarHeader } from '../tar/header.ts';
 import { MAX_COMPONENT_BYTES, MAX_PATH_BYTES, MAX_SYMLINK_HOPS } from './limits.ts';
 
@@ -89,8 +90,8 @@ export class LayerTree {
 }
 
 /** The error for an entry that is refused. */
-export function unsafe(path: string, why: string): Refusal {
-  return new Refusal('image-layer-unsafe', { path: Buffer.from(path, 'latin1').toString(), why });
+export function unsafe(path: string, why: string): RucheError {
+  return imageError('image-layer-unsafe', { path: Buffer.from(path, 'latin1').toString(), why });
 }
 
 function join(directory: string, name: string): string {

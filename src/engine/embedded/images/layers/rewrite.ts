@@ -1,4 +1,4 @@
-import { Refusal } from '../../../../base/index.ts';
+import { imageError } from '../errors.ts';
 import { END_OF_ARCHIVE, encodeHeader, padding } from '../tar/encode.ts';
 import { BARE_HEADER, type TarHeader } from '../tar/header.ts';
 import { readTar, type TarEntry } from '../tar/reader.ts';
@@ -76,9 +76,8 @@ class LayerRewriter {
     this.#facts.entries += 1;
     this.#facts.sizeBytes += header.sizeBytes;
     if (this.#facts.entries > maxEntries)
-      throw new Refusal('image-layer-too-large', { what: 'entries', limit: maxEntries });
-    if (this.#facts.sizeBytes > maxBytes)
-      throw new Refusal('image-layer-too-large', { what: 'bytes', limit: maxBytes });
+      throw imageError('image-layer-too-large', { what: 'entries', limit: maxEntries });
+    if (this.#facts.sizeBytes > maxBytes) throw imageError('image-layer-too-large', { what: 'bytes', limit: maxBytes });
   }
 
   #rewrite(header: TarHeader): TarHeader | undefined {

@@ -3,9 +3,11 @@ import { createReadStream } from 'node:fs';
 import { chmod, mkdir, stat } from 'node:fs/promises';
 import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { Refusal, Unavailable } from '../../../../base/index.ts';
+import { RucheError } from '../../../../base/index.ts';
 import { describeExit, spawn, waitForExit } from '../../../../os/index.ts';
+import { embeddedError } from '../../errors.ts';
 import type { Digest } from '../digest.ts';
+import { imageError } from '../errors.ts';
 import { type Compression, decompress } from './decompress.ts';
 import type { LayerLimits } from './limits.ts';
 import { type LayerFacts, rewriteLayer } from './rewrite.ts';
@@ -52,7 +54,7 @@ export async function unpackLayer(archive: string, directory: string, options: U
   );
   const [feeding, ending] = await Promise.allSettled([fed.finally(() => tar.stdin.destroy()), tar.ended]);
   options.signal.throwIfAborted();
-  if (feeding.status === 'rejected' && feeding.reason instanceof Refusal) throw feeding.reason;
+  if (feeding.status === 'rejected' && feeding.reason instanceof RucheError) throw feeding.reason;
   if (ending.status === 'rejected') throw ending.reason;
   if (feeding.status === 'rejected') throw unreadable(feeding.reason);
   return { ...facts, compression, diffId: `sha256:${hash.digest('hex')}` as Digest };
@@ -77,7 +79,7 @@ async function* measure(
   for await (const piece of source) {
     sizeBytes += piece.length;
     if (sizeBytes > limits.ratioFromBytes && sizeBytes > compressedBytes * limits.maxRatio) {
-      throw new Refusal('image-layer-too-large', { what: 'bytes for each compressed one', limit: limits.maxRatio });
+      throw imageError('image-layer-too-large', { what: 'bytes for each compressed one', limit: limits.maxRatio });
     }
     hash.update(piece);
     yield piece;
@@ -103,14 +105,14 @@ function startTar(directory: string, signal: AbortSignal): TarProcess {
   return { stdin: child.stdin, ended };
 }
 
-function tarFailed(why: string, directory: string): Refusal {
+function tarFailed(why: string, directory: string): RucheError {
   if (/No space left on device|Disk quota exceeded|Wrote only \d+ of \d+ bytes/.test(why))
-    return new Unavailable('image-disk-full', { directory });
-  return new Refusal('image-layer-unpack-failed', { why });
+    return imageError('image-disk-full', { directory });
+  return imageError('image-layer-unpack-failed', { why });
 }
 
 /** A stream's own error: broken gzip or zstd data, or an unreadable file. */
-function unreadable(cause: unknown): Refusal {
+function unreadable(cause: unknown): RucheError {
   const why = cause instanceof Error ? cause.message : String(cause);
-  return new Refusal('image-archive-invalid', { why, cause });
+  return embeddedError('image-archive-invalid', { why, cause });
 }

@@ -1,5 +1,5 @@
 import { rm } from 'node:fs/promises';
-import { Refusal } from '../../../../base/index.ts';
+import { embeddedError } from '../../errors.ts';
 import { decompress } from '../layers/decompress.ts';
 import type { BlobStore, SpooledFile } from '../store/blobs.ts';
 import { readTar } from '../tar/reader.ts';
@@ -25,7 +25,7 @@ export class ArchiveFiles {
         signal.throwIfAborted();
         const name = normal(header.name);
         if (archive.#files.size + archive.#links.size >= MAX_FILES) {
-          throw new Refusal('image-archive-invalid', { why: `it has more than ${MAX_FILES} files` });
+          throw embeddedError('image-archive-invalid', { why: `it has more than ${MAX_FILES} files` });
         }
         if (header.kind === 'symlink') archive.#links.set(name, normal(`${name}/../${header.linkName}`));
         if (header.kind === 'hardLink') archive.#links.set(name, normal(header.linkName));
@@ -51,7 +51,8 @@ export class ArchiveFiles {
 
   require(name: string): SpooledFile {
     const file = this.find(name);
-    if (file === undefined) throw new Refusal('image-archive-invalid', { why: `${JSON.stringify(name)} is not in it` });
+    if (file === undefined)
+      throw embeddedError('image-archive-invalid', { why: `${JSON.stringify(name)} is not in it` });
     return file;
   }
 

@@ -1,5 +1,6 @@
-import { messageOf, Refusal } from '../../../../base/index.ts';
+import { messageOf, RucheError } from '../../../../base/index.ts';
 import type { RunConfig } from '../documents/image-config.ts';
+import { imageError } from '../errors.ts';
 import { parseHealthcheck } from './healthcheck.ts';
 import { expand, splitWords, type Variables } from './shell-words.ts';
 
@@ -51,7 +52,7 @@ function applyChange(config: RunConfig, line: string): RunConfig {
   try {
     return { ...config, ...apply({ rest, config, variables }) };
   } catch (error) {
-    throw error instanceof Refusal ? error : refused(`${name.toUpperCase()}: ${messageOf(error)}`);
+    throw error instanceof RucheError ? error : refused(`${name.toUpperCase()}: ${messageOf(error)}`);
   }
 }
 
@@ -132,6 +133,6 @@ function split(entry: string): [string, string] {
   return equals === -1 ? [entry, ''] : [entry.slice(0, equals), entry.slice(equals + 1)];
 }
 
-function refused(text: string): Refusal {
-  return new Refusal('image-change-invalid', { text });
+function refused(text: string): RucheError {
+  return imageError('image-change-invalid', { text });
 }

@@ -1,6 +1,7 @@
-import { Refusal } from '../../../../base/index.ts';
+import { RucheError } from '../../../../base/index.ts';
 import { MAX_CONFIG_BYTES, parseImageConfig } from '../documents/image-config.ts';
 import type { Platform } from '../documents/platform.ts';
+import { imageError } from '../errors.ts';
 import { parseReference, withDefaultTag } from '../reference.ts';
 import { RepositoryClient } from '../registry/client.ts';
 import type { Credentials } from '../registry/credentials.ts';
@@ -32,7 +33,7 @@ export async function inspectDistribution(
 
 /** Of a pull Docker makes "not found" whatever the registry meant; of a question it tells. */
 function refused(error: unknown): never {
-  if (error instanceof Refusal && error.code === 'registry-denied' && error.facts.status === 403)
-    throw new Refusal('distribution-denied', { why: error.facts.why, cause: error });
+  if (error instanceof RucheError && error.code === 'registry-denied' && error.params.status === 403)
+    throw imageError('distribution-denied', { why: String(error.params.why), cause: error });
   throw error;
 }

@@ -1,6 +1,7 @@
-import { type Instant, Refusal } from '../../../../base/index.ts';
+import type { Instant } from '../../../../base/index.ts';
 import { flagOf, hasLabel, untilSeconds } from '../../filters.ts';
 import type { Digest } from '../digest.ts';
+import { imageError } from '../errors.ts';
 import { familiarName, familiarRepository, type Reference } from '../reference.ts';
 import type { Content } from '../store/content.ts';
 import { namesOf, requireImage } from './find.ts';
@@ -78,7 +79,7 @@ function matching(names: ReturnType<typeof namesOf>, patterns: readonly string[]
 /** Patterns as Go's path.Match has them: `*` and `?` stop at a slash, `[a-z]` is a class, a backslash takes meaning away. */
 function globPattern(pattern: string): RegExp {
   const wrong = () =>
-    new Refusal('image-filter-invalid', { text: `syntax error in pattern ${JSON.stringify(pattern)}` });
+    imageError('image-filter-invalid', { text: `syntax error in pattern ${JSON.stringify(pattern)}` });
   let source = '';
   for (let at = 0; at < pattern.length; at++) {
     const character = pattern.charAt(at);
@@ -97,7 +98,7 @@ function globPattern(pattern: string): RegExp {
   try {
     return new RegExp(`^${source}$`, 'u');
   } catch (error) {
-    throw new Refusal('image-filter-invalid', {
+    throw imageError('image-filter-invalid', {
       text: `syntax error in pattern ${JSON.stringify(pattern)}`,
       cause: error,
     });
@@ -111,17 +112,17 @@ function literal(character: string): string {
 function flagIn(filters: Filters, name: string): boolean | undefined {
   const flag = flagOf(filters.get(name));
   if (flag !== 'invalid') return flag;
-  throw new Refusal('image-filter-invalid', { text: `invalid filter '${name}=[${filters.get(name)?.join(' ')}]'` });
+  throw imageError('image-filter-invalid', { text: `invalid filter '${name}=[${filters.get(name)?.join(' ')}]'` });
 }
 
 function untilIn(filters: Filters, now: Instant): number | undefined {
   const text = filters.get('until')?.[0];
   const until = text === undefined ? undefined : untilSeconds(text, now);
   if (text === undefined || until !== undefined) return until;
-  throw new Refusal('image-filter-invalid', { text: `invalid filter 'until=${text}'` });
+  throw imageError('image-filter-invalid', { text: `invalid filter 'until=${text}'` });
 }
 
 function checkNames(filters: Filters, known: readonly string[]): void {
   const unknown = [...filters.keys()].find((name) => !known.includes(name));
-  if (unknown !== undefined) throw new Refusal('image-filter-invalid', { text: `invalid filter '${unknown}'` });
+  if (unknown !== undefined) throw imageError('image-filter-invalid', { text: `invalid filter '${unknown}'` });
 }

@@ -1,4 +1,4 @@
-import { Refusal } from '../../../../base/index.ts';
+import { engineError } from '../../../errors.ts';
 import { type Digest, isDigest } from '../digest.ts';
 import {
   canonicalName,
@@ -46,7 +46,7 @@ export function requireImage(state: StoreState, text: string): Found {
   const found = findImage(state, text);
   if (found !== undefined) return found;
   const isId = /^(?:sha256:)?[0-9a-f]{64}$/.test(text);
-  throw new Refusal('image-unknown', { name: isId ? text : familiarName(withDefaultTag(parseReference(text))) });
+  throw engineError('image-unknown', { name: isId ? text : familiarName(withDefaultTag(parseReference(text))) });
 }
 
 /** The images that a text means where a repository without a tag stands for all of its tags, as in `docker save`. */

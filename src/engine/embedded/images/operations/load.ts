@@ -1,10 +1,12 @@
 import { readFile } from 'node:fs/promises';
-import { type Clock, Refusal } from '../../../../base/index.ts';
+import type { Clock } from '../../../../base/index.ts';
+import { embeddedError } from '../../errors.ts';
 import { type Digest, hexOf, parseDigest, shortId } from '../digest.ts';
 import { MAX_CONFIG_BYTES, parseImageConfig } from '../documents/image-config.ts';
 import { JsonFields, parseJson } from '../documents/json.ts';
 import { choosePlatform, MAX_MANIFEST_BYTES, type Manifest, parseManifest } from '../documents/manifest.ts';
 import type { Platform } from '../documents/platform.ts';
+import { imageError } from '../errors.ts';
 import { familiarName, parseReference, type Reference, withDefaultTag } from '../reference.ts';
 import type { SpooledFile } from '../store/blobs.ts';
 import type { Content } from '../store/content.ts';
@@ -55,7 +57,7 @@ export async function loadImages(content: Content, request: LoadRequest): Promis
 async function describe(files: ArchiveFiles, platform: Platform): Promise<ArchivedImage[]> {
   if (files.find('manifest.json') !== undefined) return await describeDocker(files);
   if (files.find('index.json') !== undefined) return await describeOci(files, platform);
-  throw new Refusal('image-archive-invalid', {
+  throw embeddedError('image-archive-invalid', {
     why: 'it has neither manifest.json nor index.json; an archive of files becomes an image with docker import',
   });
 }
@@ -63,7 +65,7 @@ async function describe(files: ArchiveFiles, platform: Platform): Promise<Archiv
 async function describeDocker(files: ArchiveFiles): Promise<ArchivedImage[]> {
   const document = parseJson(await small(files.require('manifest.json'), 'manifest.json'), 'manifest.json');
   if (!Array.isArray(document))
-    throw new Refusal('image-document-invalid', { where: 'manifest.json', why: 'it is not a list' });
+    throw imageError('image-document-invalid', { where: 'manifest.json', why: 'it is not a list' });
   return document.map((entry: unknown) => {
     const fields = new JsonFields(entry, 'manifest.json');
     return {
@@ -102,7 +104,7 @@ async function ociManifest(
   const chosen = choosePlatform(here, platform);
   const inner = parseManifest(await small(blobIn(files, chosen.digest), 'the manifest'), chosen.mediaType);
   if (inner.kind === 'image') return inner;
-  throw new Refusal('image-document-invalid', { where: 'the manifest', why: 'an index leads to another index' });
+  throw imageError('image-document-invalid', { where: 'the manifest', why: 'an index leads to another index' });
 }
 
 /** containerd's annotation has the whole name; OCI's own may be a tag alone, which names nothing. */
@@ -114,7 +116,7 @@ function ociNames(annotations: Readonly<Record<string, string>>): Reference[] {
 function blobIn(files: ArchiveFiles, digest: Digest): SpooledFile {
   const file = files.require(`blobs/sha256/${hexOf(digest)}`);
   if (file.digest !== digest)
-    throw new Refusal('image-digest-wrong', { what: 'blob', expected: digest, actual: file.digest });
+    throw imageError('image-digest-wrong', { what: 'blob', expected: digest, actual: file.digest });
   return file;
 }
 
@@ -123,7 +125,7 @@ async function loadImage(content: Content, image: ArchivedImage, request: LoadRe
   const bytes = await small(image.config, 'the image configuration', MAX_CONFIG_BYTES);
   const config = parseImageConfig(bytes);
   if (config.diffIds.length !== image.layers.length) {
-    throw new Refusal('image-archive-invalid', {
+    throw embeddedError('image-archive-invalid', {
       why: `the image has ${config.diffIds.length} layers in its configuration, ${image.layers.length} in the archive`,
     });
   }
@@ -158,6 +160,6 @@ function renamed(content: Content, id: Digest, names: readonly Reference[]): Loa
 
 async function small(file: SpooledFile, where: string, maxBytes = MAX_MANIFEST_BYTES): Promise<Buffer> {
   if (file.sizeBytes > maxBytes)
-    throw new Refusal('image-document-invalid', { where, why: `it is larger than ${maxBytes} bytes` });
+    throw imageError('image-document-invalid', { where, why: `it is larger than ${maxBytes} bytes` });
   return await readFile(file.path);
 }

@@ -1,9 +1,10 @@
-import { type Clock, Refusal, Semaphore } from '../../../../base/index.ts';
+import { type Clock, Semaphore } from '../../../../base/index.ts';
 import type { PullProgress } from '../../../port/engine.ts';
 import { type Digest, shortId } from '../digest.ts';
 import { type ImageConfig, MAX_CONFIG_BYTES, parseImageConfig } from '../documents/image-config.ts';
 import { choosePlatform, type Descriptor, type Manifest } from '../documents/manifest.ts';
 import type { Platform } from '../documents/platform.ts';
+import { imageError } from '../errors.ts';
 import { DEFAULT_TAG, familiarName, parseReference, type Reference, withDefaultTag } from '../reference.ts';
 import { type FetchedManifest, RepositoryClient } from '../registry/client.ts';
 import type { Credentials } from '../registry/credentials.ts';
@@ -71,7 +72,7 @@ export class Puller {
     const config = await this.#fetchConfig(client, manifest.config, signal);
     if (config.diffIds.length !== manifest.layers.length) {
       const why = `it has ${config.diffIds.length} layers, its manifest ${manifest.layers.length}`;
-      throw new Refusal('image-document-invalid', { where: 'the image configuration', why });
+      throw imageError('image-document-invalid', { where: 'the image configuration', why });
     }
     await this.#fetchLayers(client, manifest.layers, config, { lease, signal, onProgress });
     const names = [...(reference.digest === undefined ? [reference] : []), { ...reference, digest: fetched.digest }];
@@ -179,5 +180,5 @@ async function imageManifest(
       ? top
       : (await client.fetchManifest(choosePlatform(top.manifests, platform).digest, signal)).manifest;
   if (chosen.kind === 'image') return { manifest: chosen };
-  throw new Refusal('image-document-invalid', { where: 'the manifest', why: 'an index leads to another index' });
+  throw imageError('image-document-invalid', { where: 'the manifest', why: 'an index leads to another index' });
 }

@@ -1,5 +1,6 @@
-import { Refusal } from '../../../../base/index.ts';
+import type { RucheError } from '../../../../base/index.ts';
 import { chainIds, type Digest, shortId } from '../digest.ts';
+import { imageError } from '../errors.ts';
 import { canonicalName, familiarName, parseReference, type Reference, repositoryOf } from '../reference.ts';
 import type { Content } from '../store/content.ts';
 import type { StoreState } from '../store/metadata.ts';
@@ -71,7 +72,7 @@ function planByName(
 ): Plan {
   const container = holds.any(id);
   if (!force && container !== undefined && isOneName(allNames(state, id))) {
-    throw new Refusal('image-name-in-use', {
+    throw imageError('image-name-in-use', {
       name: familiarName(shownName),
       container: shortId(container),
       image: shortId(id),
@@ -104,7 +105,7 @@ function isOneName(names: readonly Reference[]): boolean {
   return tags.length <= 1 && new Set(names.map(repositoryOf)).size === 1;
 }
 
-function conflictOf(state: StoreState, holds: Holds, id: Digest, force: boolean): Refusal | undefined {
+function conflictOf(state: StoreState, holds: Holds, id: Digest, force: boolean): RucheError | undefined {
   const running = containerConflict(holds, id, true);
   if (running !== undefined || force) return running;
   if (allNames(state, id).length > 0)
@@ -112,7 +113,7 @@ function conflictOf(state: StoreState, holds: Holds, id: Digest, force: boolean)
   return containerConflict(holds, id, false);
 }
 
-function containerConflict(holds: Holds, id: Digest, force: boolean): Refusal | undefined {
+function containerConflict(holds: Holds, id: Digest, force: boolean): RucheError | undefined {
   const running = holds.running(id);
   if (running !== undefined)
     return conflict(id, 'cannot be forced', `image is being used by running container ${shortId(running)}`);
@@ -120,8 +121,8 @@ function containerConflict(holds: Holds, id: Digest, force: boolean): Refusal | 
   return stopped && conflict(id, 'must be forced', `image is being used by stopped container ${shortId(stopped)}`);
 }
 
-function conflict(id: Digest, force: string, why: string): Refusal {
-  return new Refusal('image-delete-conflict', { image: shortId(id), force, why });
+function conflict(id: Digest, force: string, why: string): RucheError {
+  return imageError('image-delete-conflict', { image: shortId(id), force, why });
 }
 
 function deletion(state: StoreState, holds: Holds, id: Digest, removals: readonly Removal[]): Plan {

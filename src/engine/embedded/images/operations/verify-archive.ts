@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
-import { Refusal } from '../../../../base/index.ts';
+import type { RucheError } from '../../../../base/index.ts';
+import { embeddedError } from '../../errors.ts';
 import { type Digest, parseDigest } from '../digest.ts';
 import { MAX_CONFIG_BYTES, parseImageConfig } from '../documents/image-config.ts';
 import { decompress } from '../layers/decompress.ts';
@@ -117,6 +118,6 @@ class Measure {
   }
 }
 
-function invalid(why: string): Refusal {
-  return new Refusal('image-archive-invalid', { why });
+function invalid(why: string): RucheError {
+  return embeddedError('image-archive-invalid', { why });
 }

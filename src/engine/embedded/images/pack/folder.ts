@@ -1,5 +1,5 @@
 import { lstat, readdir, readlink, stat } from 'node:fs/promises';
-import { Refusal } from '../../../../base/index.ts';
+import { imageError } from '../errors.ts';
 import { BARE_HEADER } from '../tar/header.ts';
 import { directory, type LayerFile, nameBytes, nameOf } from './layer.ts';
 
@@ -9,9 +9,9 @@ import { directory, type LayerFile, nameBytes, nameOf } from './layer.ts';
  */
 export async function folderFiles(folder: string, place: string): Promise<LayerFile[]> {
   const found = await stat(folder).catch((cause: unknown) => {
-    throw new Refusal('pack-folder-unusable', { folder, why: 'it is not there', cause });
+    throw imageError('pack-folder-unusable', { folder, why: 'it is not there', cause });
   });
-  if (!found.isDirectory()) throw new Refusal('pack-folder-unusable', { folder, why: 'it is a file' });
+  if (!found.isDirectory()) throw imageError('pack-folder-unusable', { folder, why: 'it is a file' });
   const root = place
     .split('/')
     .filter((part) => part !== '' && part !== '.')
@@ -34,7 +34,7 @@ async function filesAt(path: string, name: string): Promise<LayerFile[]> {
     const linkName = await readlink(nameBytes(path), 'latin1');
     return [{ header: { ...BARE_HEADER, name, kind: 'symlink', mode: 0o777, linkName } }];
   }
-  if (!found.isFile()) throw new Refusal('pack-file-unfit', { path: String(nameBytes(path)) });
+  if (!found.isFile()) throw imageError('pack-file-unfit', { path: String(nameBytes(path)) });
   return [await regularFile(path, name)];
 }
 

@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
 import { open } from 'node:fs/promises';
-import { Refusal } from '../../../../base/index.ts';
 import type { Digest } from '../digest.ts';
 import { MEDIA_TYPES } from '../documents/manifest.ts';
+import { imageError } from '../errors.ts';
 import type { ArchiveBlob } from '../operations/archive-writer.ts';
 import { END_OF_ARCHIVE, encodeHeader, padding } from '../tar/encode.ts';
 import { BARE_HEADER, type TarHeader } from '../tar/header.ts';
@@ -69,7 +69,7 @@ async function* bytesOf(path: string, sizeBytes: number): AsyncGenerator<Buffer>
     if (leftBytes < 0) break;
     yield piece;
   }
-  if (leftBytes !== 0) throw new Refusal('pack-file-changed', { path: nameBytes(path) });
+  if (leftBytes !== 0) throw imageError('pack-file-changed', { path: nameBytes(path).toString() });
 }
 
 const PIECE_BYTES = 1024 * 1024;
@@ -80,5 +80,5 @@ async function* unchanged(bytes: AsyncIterable<Buffer>, digest: Digest): AsyncGe
     hash.update(piece);
     yield piece;
   }
-  if (`sha256:${hash.digest('hex')}` !== digest) throw new Refusal('pack-file-changed', { path: 'a file' });
+  if (`sha256:${hash.digest('hex')}` !== digest) throw imageError('pack-file-changed', { path: 'a file' });
 }

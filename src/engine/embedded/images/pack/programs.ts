@@ -1,7 +1,7 @@
 import { open, realpath, stat } from 'node:fs/promises';
 import { basename, delimiter, join } from 'node:path';
-import { Refusal } from '../../../../base/index.ts';
 import { runCommand } from '../../host/command.ts';
+import { imageError } from '../errors.ts';
 import { regularFile } from './folder.ts';
 import { type LayerFile, nameOf } from './layer.ts';
 import { parseLibraries } from './libraries.ts';
@@ -13,7 +13,7 @@ export async function programFiles(program: string, searchPath: string): Promise
   const path = await findProgram(program, searchPath);
   const { stdout } = await runCommand('ldd', [path]);
   const { libraries, missing } = parseLibraries(stdout);
-  if (missing.length > 0) throw new Refusal('pack-library-missing', { program, libraries: missing.join(', ') });
+  if (missing.length > 0) throw imageError('pack-library-missing', { program, libraries: missing.join(', ') });
   const places = [{ path, place: `/bin/${basename(program)}` }, ...libraries];
   return Promise.all(places.map((each) => regularFile(nameOf(each.path), nameOf(each.place.slice(1)))));
 }
@@ -28,9 +28,9 @@ async function findProgram(program: string, searchPath: string): Promise<string>
     if (!isProgram) continue;
     const path = await realpath(candidate);
     if ((await startOf(path)) === ELF) return path;
-    throw new Refusal('pack-program-script', { program, path });
+    throw imageError('pack-program-script', { program, path });
   }
-  throw new Refusal('pack-program-unknown', { program });
+  throw imageError('pack-program-unknown', { program });
 }
 
 async function startOf(path: string): Promise<string> {

@@ -1,6 +1,6 @@
 import { createHash, type Hash } from 'node:crypto';
 import { type FileHandle, open, rm } from 'node:fs/promises';
-import { type Clock, Refusal, Unavailable } from '../../../../base/index.ts';
+import { type Clock, RucheError } from '../../../../base/index.ts';
 import { type Digest, digestOf, isDigest } from '../digest.ts';
 import {
   ACCEPTED_MANIFESTS,
@@ -9,6 +9,7 @@ import {
   type Manifest,
   parseManifest,
 } from '../documents/manifest.ts';
+import { imageError } from '../errors.ts';
 import { DEFAULT_TAG, type Reference } from '../reference.ts';
 import type { BlobStore } from '../store/blobs.ts';
 import { explainDiskFull } from '../store/files.ts';
@@ -61,7 +62,7 @@ export class RepositoryClient {
         return { client, fetched: await client.fetchManifest(name, parts.signal) };
       } catch (error) {
         parts.signal.throwIfAborted();
-        const isUnreachable = error instanceof Refusal && error.code === 'registry-unreachable';
+        const isUnreachable = error instanceof RucheError && error.code === 'registry-unreachable';
         if (!endpoint.isMirror && !isUnreachable) throw error;
         failure = error;
       }
@@ -85,7 +86,7 @@ export class RepositoryClient {
     const digest = digestOf(bytes);
     const expected = isDigest(name) ? name : answer.headers.get('docker-content-digest');
     if (expected !== undefined && isDigest(expected) && expected !== digest) {
-      throw new Refusal('image-digest-wrong', { what: 'manifest', expected, actual: digest });
+      throw imageError('image-digest-wrong', { what: 'manifest', expected, actual: digest });
     }
     return { manifest: parseManifest(bytes, contentType), digest, sizeBytes: bytes.length };
   }
@@ -99,7 +100,7 @@ export class RepositoryClient {
     const bytes = await boundedBody(answer, maxBytes, url);
     const actual = digestOf(bytes);
     if (actual !== blob.digest) {
-      throw new Refusal('image-digest-wrong', { what: 'image config', expected: blob.digest, actual });
+      throw imageError('image-digest-wrong', { what: 'image config', expected: blob.digest, actual });
     }
     return bytes;
   }
@@ -113,7 +114,7 @@ export class RepositoryClient {
         const actual = await this.#receive(blob, file, options);
         options.onVerify?.();
         if (actual !== blob.digest) {
-          throw new Refusal('image-digest-wrong', { what: 'filesystem layer', expected: blob.digest, actual });
+          throw imageError('image-digest-wrong', { what: 'filesystem layer', expected: blob.digest, actual });
         }
       } finally {
         await file.close();
@@ -161,7 +162,7 @@ export class RepositoryClient {
         options.onBytes?.(progress.sizeBytes);
       }
     } catch (error) {
-      throw error instanceof Refusal || isDiskError(error) ? error : broken(url, error);
+      throw error instanceof RucheError || isDiskError(error) ? error : broken(url, error);
     } finally {
       answer.body.destroy();
     }
@@ -194,27 +195,27 @@ function continues(answer: HttpAnswer, progress: Received): boolean {
   if (answer.status === 200) return progress.sizeBytes === 0;
   const start = /^bytes (\d+)-/.exec(answer.headers.get('content-range') ?? '')?.[1];
   if (Number(start) === progress.sizeBytes) return true;
-  throw new Unavailable('registry-answer-invalid', {
+  throw imageError('registry-answer-invalid', {
     url: 'the registry',
     why: 'it sent another part of a blob than asked for',
   });
 }
 
 function isWorthRetrying(error: unknown): boolean {
-  if (!(error instanceof Refusal)) return false;
-  if (error.code === 'registry-failed') return Number(error.facts.status) >= 500;
+  if (!(error instanceof RucheError)) return false;
+  if (error.code === 'registry-failed') return Number(error.params.status) >= 500;
   return (
-    error.code === 'registry-unreachable' || (error.code === 'registry-answer-invalid' && error.facts.isFinal !== true)
+    error.code === 'registry-unreachable' || (error.code === 'registry-answer-invalid' && error.params.isFinal !== true)
   );
 }
 
-function wrongSize(url: string, blob: Descriptor): Refusal {
+function wrongSize(url: string, blob: Descriptor): RucheError {
   const why = `a blob has more than the ${blob.sizeBytes} bytes that its manifest says`;
-  return new Unavailable('registry-answer-invalid', { url: shownUrl(url), why, isFinal: true });
+  return imageError('registry-answer-invalid', { url: shownUrl(url), why, isFinal: true });
 }
 
-function broken(url: string, cause: unknown): Refusal {
-  return new Unavailable('registry-unreachable', { method: 'Get', url: shownUrl(url), why: reasonOf(cause), cause });
+function broken(url: string, cause: unknown): RucheError {
+  return imageError('registry-unreachable', { method: 'Get', url: shownUrl(url), why: reasonOf(cause), cause });
 }
 
 function isDiskError(error: unknown): boolean {

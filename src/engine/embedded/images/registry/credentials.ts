@@ -1,5 +1,5 @@
-import { Refusal } from '../../../../base/index.ts';
 import { JsonFields } from '../documents/json.ts';
+import { imageError } from '../errors.ts';
 
 /** Longer ones are no credentials. */
 const MAX_HEADER_CHARACTERS = 64 * 1024;
@@ -18,7 +18,7 @@ export interface Credentials {
 export function parseCredentials(header: string | undefined): Credentials {
   if (header === undefined || header === '') return {};
   if (header.length > MAX_HEADER_CHARACTERS)
-    throw new Refusal('registry-credentials-invalid', { why: 'they are too long' });
+    throw imageError('registry-credentials-invalid', { why: 'they are too long' });
   const json = Buffer.from(header, 'base64').toString('utf8');
   if (json.trim() === '') return {};
   return credentialsIn(JsonFields.parse(json, 'X-Registry-Auth'));

@@ -1,5 +1,6 @@
 import { STATUS_CODES } from 'node:http';
-import { messageOf, Refusal } from '../../../../base/index.ts';
+import { messageOf, RucheError } from '../../../../base/index.ts';
+import { imageError } from '../errors.ts';
 import { DEFAULT_DOMAIN } from '../reference.ts';
 import { parseChallenge } from './challenge.ts';
 import { basicAuthorization, type Credentials } from './credentials.ts';
@@ -32,19 +33,19 @@ export async function login(serverAddress: string, parts: LoginParts): Promise<s
     } catch (error) {
       parts.signal.throwIfAborted();
       failure = error;
-      if (!(error instanceof Refusal && error.code === 'registry-unreachable')) break;
+      if (!(error instanceof RucheError && error.code === 'registry-unreachable')) break;
     }
   }
-  if (failure instanceof Refusal && failure.code.startsWith('registry-login-')) throw failure;
+  if (failure instanceof RucheError && failure.code.startsWith('registry-login-')) throw failure;
   throw failed(messageOf(failure), failure);
 }
 
 function domainIn(serverAddress: string): string {
   const host = serverAddress.replace(/^https?:\/\//, '').split('/')[0] ?? '';
-  if (host === '' && serverAddress !== '') throw new Refusal('registry-address-invalid', { address: serverAddress });
+  if (host === '' && serverAddress !== '') throw imageError('registry-address-invalid', { address: serverAddress });
   if (host === '' || host === DOCKER_HUB_INDEX) return DEFAULT_DOMAIN;
   if (!/^[^\s?#@]+$/.test(host) || !URL.canParse(`https://${host}`))
-    throw new Refusal('registry-address-invalid', { address: serverAddress });
+    throw imageError('registry-address-invalid', { address: serverAddress });
   return host;
 }
 
@@ -83,14 +84,14 @@ function requireSuccess({ status }: HttpAnswer, url: string, identityToken: stri
   throw failed(`login attempt to ${url} failed with status: ${status} ${STATUS_CODES[status] ?? ''}`.trimEnd());
 }
 
-function refusedByTokenServer({ status, words }: TokenAnswer & { readonly kind: 'refused' }, url: string): Refusal {
+function refusedByTokenServer({ status, words }: TokenAnswer & { readonly kind: 'refused' }, url: string): RucheError {
   if (status === 403) {
     return failed(`Get "${url}": denied: ${words.message || 'requested access to the resource is denied'}`);
   }
   const why = words.message || 'incorrect username or password';
-  return new Refusal('registry-login-unauthorized', { url, why });
+  return imageError('registry-login-unauthorized', { url, why });
 }
 
-function failed(why: string, cause?: unknown): Refusal {
-  return new Refusal('registry-login-failed', { why, cause });
+function failed(why: string, cause?: unknown): RucheError {
+  return imageError('registry-login-failed', { why, cause });
 }

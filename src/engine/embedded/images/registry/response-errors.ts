@@ -1,4 +1,5 @@
-import { Refusal, Unavailable } from '../../../../base/index.ts';
+import type { RucheError } from '../../../../base/index.ts';
+import { imageError } from '../errors.ts';
 import { familiarName, familiarRepository, type Reference } from '../reference.ts';
 import { type HttpAnswer, shownUrl, smallBody } from './transport.ts';
 
@@ -9,10 +10,10 @@ const MAX_WORDS_CHARACTERS = 1000;
 const ACCESS_DENIED = 'requested access to the resource is denied';
 
 /** The error behind an answer that is none of success, with the registry's own words. */
-export async function errorOf(answer: HttpAnswer, url: string, reference: Reference): Promise<Refusal> {
+export async function errorOf(answer: HttpAnswer, url: string, reference: Reference): Promise<RucheError> {
   const why = registryWords(await smallBody(answer, url));
   const { status } = answer;
-  if (status === 429) return new Unavailable('registry-rate-limited', { why: rateLimit(why, answer) });
+  if (status === 429) return imageError('registry-rate-limited', { why: rateLimit(why, answer) });
   if (status === 401) {
     // A registry that knows who asks and keeps it to itself says so in the header alone (RFC 6750, 3.1).
     const isKnown = /\berror="insufficient_scope"/.test(answer.headers.get('www-authenticate') ?? '');
@@ -21,9 +22,9 @@ export async function errorOf(answer: HttpAnswer, url: string, reference: Refere
   if (status === 403) return denied(reference, why || `denied: ${ACCESS_DENIED}`);
   if (status === 404) {
     if (/NAME_UNKNOWN/i.test(why) || /^name unknown/i.test(why)) return denied(reference, why, 404);
-    return new Refusal('registry-manifest-unknown', { name: familiarName(reference), why: why || 'manifest unknown' });
+    return imageError('registry-manifest-unknown', { name: familiarName(reference), why: why || 'manifest unknown' });
   }
-  return new Unavailable('registry-failed', { url: shownUrl(url), status, why: why || 'no reason given' });
+  return imageError('registry-failed', { url: shownUrl(url), status, why: why || 'no reason given' });
 }
 
 /**
@@ -33,17 +34,17 @@ export async function errorOf(answer: HttpAnswer, url: string, reference: Refere
 export function errorOfTokenRefusal(
   { status, words }: { readonly status: 401 | 403; readonly words: RegistryWords },
   { reference, isAnonymous }: { readonly reference: Reference; readonly isAnonymous: boolean },
-): Refusal {
+): RucheError {
   const message = words.message.slice(0, MAX_WORDS_CHARACTERS);
   if (status === 401 && !isAnonymous) {
-    return new Refusal('registry-unauthorized', { why: message || 'incorrect username or password' });
+    return imageError('registry-unauthorized', { why: message || 'incorrect username or password' });
   }
   return denied(reference, `denied: ${status === 403 && message !== '' ? message : ACCESS_DENIED}`);
 }
 
 /** `status`: what the registry meant, for those who only ask: may not, or is not there. */
-function denied(reference: Reference, why: string, status: 403 | 404 = 403): Refusal {
-  return new Refusal('registry-denied', { repository: familiarRepository(reference), why, status });
+function denied(reference: Reference, why: string, status: 403 | 404 = 403): RucheError {
+  return imageError('registry-denied', { repository: familiarRepository(reference), why, status });
 }
 
 /** Why a registry or its token server refuses, in its own words; empty where it says nothing. */

@@ -1,5 +1,5 @@
-import { Unavailable } from '../../../../base/index.ts';
 import { JsonFields } from '../documents/json.ts';
+import { imageError } from '../errors.ts';
 import type { Challenge } from './challenge.ts';
 import { basicAuthorization, type Credentials } from './credentials.ts';
 import { type RegistryWords, wordsOf } from './response-errors.ts';
@@ -41,7 +41,7 @@ export async function fetchToken(transport: HttpTransport, question: TokenQuesti
   const realm = new URL(challenge.realm);
   const isPlain = realm.protocol !== 'https:';
   if (isPlain && !(realm.protocol === 'http:' && endpoint.isInsecure)) {
-    throw new Unavailable('registry-answer-invalid', {
+    throw imageError('registry-answer-invalid', {
       url: endpoint.base,
       why: 'its token server is not reached by https',
     });
@@ -53,7 +53,7 @@ export async function fetchToken(transport: HttpTransport, question: TokenQuesti
     .then(async (answer) => ({ status: answer.status, body: await smallBody(answer, request.url) }));
   if (status === 401 || status === 403) return { kind: 'refused', status, words: wordsOf(body) };
   if (status !== 200) {
-    throw new Unavailable('registry-failed', { url: shownUrl(request.url), status, why: body.slice(0, 200) });
+    throw imageError('registry-failed', { url: shownUrl(request.url), status, why: body.slice(0, 200) });
   }
   return parseToken(body);
 }

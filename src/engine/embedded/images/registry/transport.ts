@@ -1,6 +1,7 @@
 import { createSecureContext, type SecureContext } from 'node:tls';
 import type { Dispatcher } from 'undici';
-import { messageOf, Refusal, Unavailable } from '../../../../base/index.ts';
+import { messageOf, RucheError } from '../../../../base/index.ts';
+import { imageError } from '../errors.ts';
 import { loadCertificates } from './certificates.ts';
 import { proxyFor, type RegistrySettings } from './settings.ts';
 
@@ -62,7 +63,7 @@ export class HttpTransport {
       await discard(answer);
       current = redirected(current, location);
     }
-    throw new Unavailable('registry-answer-invalid', {
+    throw imageError('registry-answer-invalid', {
       url: shownUrl(first.url),
       why: `more than ${MAX_REDIRECTS} redirects`,
     });
@@ -175,15 +176,15 @@ export async function boundedBody(answer: HttpAnswer, maxBytes: number, url: str
     for await (const piece of answer.body as AsyncIterable<Buffer>) {
       size += piece.length;
       if (size > maxBytes)
-        throw new Unavailable('registry-answer-invalid', {
+        throw imageError('registry-answer-invalid', {
           url: shownUrl(url),
           why: `it is larger than ${maxBytes} bytes`,
         });
       pieces.push(piece);
     }
   } catch (error) {
-    if (error instanceof Refusal) throw error;
-    throw new Unavailable('registry-unreachable', {
+    if (error instanceof RucheError) throw error;
+    throw imageError('registry-unreachable', {
       method: 'Get',
       url: shownUrl(url),
       why: reasonOf(error),
@@ -202,7 +203,7 @@ export function shownUrl(url: string): string {
 }
 
 function redirected(from: HttpRequest, location: string): HttpRequest {
-  const invalid = (why: string) => new Unavailable('registry-answer-invalid', { url: shownUrl(from.url), why });
+  const invalid = (why: string) => imageError('registry-answer-invalid', { url: shownUrl(from.url), why });
   if (!URL.canParse(location, from.url)) throw invalid('it redirects to no address');
   const target = new URL(location, from.url);
   if (target.protocol !== 'https:' && target.protocol !== 'http:') throw invalid(`it redirects to ${target.protocol}`);
@@ -216,9 +217,9 @@ function redirected(from: HttpRequest, location: string): HttpRequest {
   return { ...from, url: target.href, headers, isInsecure: from.isInsecure && target.hostname === source.hostname };
 }
 
-function unreachableRegistry({ method, url }: HttpRequest, error: unknown): Refusal {
+function unreachableRegistry({ method, url }: HttpRequest, error: unknown): RucheError {
   const verb = method.charAt(0) + method.slice(1).toLowerCase();
-  return new Unavailable('registry-unreachable', {
+  return imageError('registry-unreachable', {
     method: verb,
     url: shownUrl(url),
     why: reasonOf(error),

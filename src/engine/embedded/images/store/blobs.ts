@@ -2,9 +2,10 @@ import { createHash } from 'node:crypto';
 import { renameSync, statSync } from 'node:fs';
 import { mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { assert, Refusal } from '../../../../base/index.ts';
+import { assert } from '../../../../base/index.ts';
 import { syncDirectory } from '../../../../os/index.ts';
 import { type Digest, digestOf, hexOf, isDigest } from '../digest.ts';
+import { imageError } from '../errors.ts';
 import { explainDiskFull } from './files.ts';
 
 export interface IngestOptions {
@@ -69,9 +70,9 @@ export class BlobStore {
   /** A document of at most `maxBytes`. */
   async read(digest: Digest, maxBytes: number): Promise<Buffer> {
     const size = this.sizeOf(digest);
-    if (size === undefined) throw new Refusal('image-document-invalid', { where: digest, why: 'it is not here' });
+    if (size === undefined) throw imageError('image-document-invalid', { where: digest, why: 'it is not here' });
     if (size > maxBytes)
-      throw new Refusal('image-document-invalid', { where: digest, why: `it is larger than ${maxBytes} bytes` });
+      throw imageError('image-document-invalid', { where: digest, why: `it is larger than ${maxBytes} bytes` });
     return await readFile(this.pathOf(digest));
   }
 

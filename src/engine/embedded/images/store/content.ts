@@ -1,9 +1,10 @@
 import { readFileSync, renameSync, rmSync } from 'node:fs';
 import { chmod, mkdir, readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { assert, messageOf, Refusal } from '../../../../base/index.ts';
+import { assert, messageOf, type RucheError } from '../../../../base/index.ts';
 import type { Digest } from '../digest.ts';
 import { type ImageConfig, MAX_CONFIG_BYTES, parseImageConfig } from '../documents/image-config.ts';
+import { imageError } from '../errors.ts';
 import type { LayerLimits } from '../layers/limits.ts';
 import { type UnpackedLayer, unpackLayer } from '../layers/unpack.ts';
 import { BlobStore } from './blobs.ts';
@@ -69,7 +70,7 @@ export class Content {
   /** `sharedAs`: a name of this daemon's own among those that share the store. */
   static async open(root: string, limits: LayerLimits, log: ImageLog, sharedAs?: string): Promise<Content> {
     if (/[:,\\]/.test(root))
-      throw new Refusal('image-store-unreadable', { path: root, why: 'overlayfs takes no path with : , or \\' });
+      throw imageError('image-store-unreadable', { path: root, why: 'overlayfs takes no path with : , or \\' });
     await mkdir(join(root, 'l'), { recursive: true, mode: 0o700 });
     await mkdir(join(root, 'empty'), { recursive: true });
     // Layers hold setuid files and devices: whoever made the directory, nobody but its owner gets in.
@@ -276,6 +277,6 @@ export class Content {
   }
 }
 
-function wrongLayer(expected: Digest, actual: Digest): Refusal {
-  return new Refusal('image-digest-wrong', { what: 'layer content', expected, actual });
+function wrongLayer(expected: Digest, actual: Digest): RucheError {
+  return imageError('image-digest-wrong', { what: 'layer content', expected, actual });
 }

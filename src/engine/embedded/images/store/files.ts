@@ -1,6 +1,6 @@
 import { mkdir, rm } from 'node:fs/promises';
-import { Unavailable } from '../../../../base/index.ts';
 import { execOutput } from '../../../../os/index.ts';
+import { imageError } from '../errors.ts';
 
 /**
  * Makes everything written so far to the file system of `directory` durable: one call for the thousands of files of an image, where
@@ -20,5 +20,5 @@ export async function emptyDirectory(directory: string): Promise<void> {
 export function explainDiskFull(error: unknown, directory: string): unknown {
   const code = error instanceof Error && 'code' in error ? error.code : undefined;
   if (code !== 'ENOSPC' && code !== 'EDQUOT') return error;
-  return new Unavailable('image-disk-full', { directory, cause: error });
+  return imageError('image-disk-full', { directory, cause: error });
 }

@@ -1,9 +1,10 @@
 import { readFileSync, statSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { messageOf, Refusal } from '../../../../base/index.ts';
+import { messageOf } from '../../../../base/index.ts';
 import { replaceFile } from '../../../../os/index.ts';
 import { type Digest, isDigest } from '../digest.ts';
+import { imageError } from '../errors.ts';
 import type { Compression } from '../layers/decompress.ts';
 import { explainDiskFull } from './files.ts';
 import { alone, type Turns } from './keyed-lock.ts';
@@ -119,7 +120,7 @@ async function readState(path: string): Promise<StoreState> {
     text = await readFile(path, 'utf8');
   } catch (error) {
     if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return EMPTY;
-    throw new Refusal('image-store-unreadable', { path, why: messageOf(error), cause: error });
+    throw imageError('image-store-unreadable', { path, why: messageOf(error), cause: error });
   }
   return parseState(path, text);
 }
@@ -129,7 +130,7 @@ function parseState(path: string, text: string): StoreState {
     return decodeState(JSON.parse(text));
   } catch (error) {
     const why = `${messageOf(error)}; without it the store is empty: remove it while no container runs, then pull or load the images again`;
-    throw new Refusal('image-store-unreadable', { path, why, cause: error });
+    throw imageError('image-store-unreadable', { path, why, cause: error });
   }
 }
 

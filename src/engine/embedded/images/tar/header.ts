@@ -1,4 +1,4 @@
-import { Refusal } from '../../../../base/index.ts';
+import { embeddedError } from '../../errors.ts';
 
 /** Tar works in blocks of this many bytes. */
 export const BLOCK_BYTES = 512;
@@ -62,7 +62,7 @@ const CHECKSUM_BYTES = 8;
 export function decodeHeader(block: Buffer): RawHeader | undefined {
   if (isZero(block)) return undefined;
   if (!hasValidChecksum(block))
-    throw new Refusal('image-archive-invalid', {
+    throw embeddedError('image-archive-invalid', {
       why: 'it is no tar archive, or a damaged one: a header has a wrong checksum',
     });
   const magic = block.toString('latin1', 257, 263);
@@ -112,7 +112,7 @@ function text(block: Buffer, start: number, length: number): string {
 
 function natural(block: Buffer, start: number, length: number): number {
   const value = number(block, start, length);
-  if (value < 0) throw new Refusal('image-archive-invalid', { why: 'a tar header has a negative number' });
+  if (value < 0) throw embeddedError('image-archive-invalid', { why: 'a tar header has a negative number' });
   return value;
 }
 
@@ -127,7 +127,8 @@ function number(block: Buffer, start: number, length: number): number {
   if ((first & 0x80) !== 0) return base256(block, start, length);
   const digits = digitsIn(block, start, length);
   if (digits === '') return 0;
-  if (!/^[0-7]+$/.test(digits)) throw new Refusal('image-archive-invalid', { why: 'a tar header has a broken number' });
+  if (!/^[0-7]+$/.test(digits))
+    throw embeddedError('image-archive-invalid', { why: 'a tar header has a broken number' });
   return Number.parseInt(digits, 8);
 }
 
@@ -140,6 +141,6 @@ function base256(block: Buffer, start: number, length: number): number {
   }
   const result = Number(value);
   if (!Number.isSafeInteger(result))
-    throw new Refusal('image-archive-invalid', { why: 'a tar header has a number too large' });
+    throw embeddedError('image-archive-invalid', { why: 'a tar header has a number too large' });
   return result;
 }

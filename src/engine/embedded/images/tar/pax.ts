@@ -1,4 +1,4 @@
-import { Refusal } from '../../../../base/index.ts';
+import { embeddedError } from '../../errors.ts';
 
 /** Prefix of the records that carry extended attributes, written by all tars since star. */
 export const XATTR_PREFIX = 'SCHILY.xattr.';
@@ -17,7 +17,7 @@ export function decodePax(bytes: Buffer): Map<string, string> {
     const end = at + length;
     const equals = bytes.indexOf(0x3d, space);
     if (length === 0 || end > bytes.length || bytes[end - 1] !== 0x0a || equals === -1 || equals >= end) {
-      throw new Refusal('image-archive-invalid', { why: 'a pax header has a broken record' });
+      throw embeddedError('image-archive-invalid', { why: 'a pax header has a broken record' });
     }
     records.set(bytes.toString('latin1', space + 1, equals), bytes.toString('latin1', equals + 1, end - 1));
     at = end;

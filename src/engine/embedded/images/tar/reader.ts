@@ -1,4 +1,5 @@
-import { Refusal } from '../../../../base/index.ts';
+import type { RucheError } from '../../../../base/index.ts';
+import { embeddedError } from '../../errors.ts';
 import { ByteReader } from './byte-reader.ts';
 import { BLOCK_BYTES, decodeHeader, type RawHeader, type TarHeader, type TarKind } from './header.ts';
 import { decodePax, XATTR_PREFIX } from './pax.ts';
@@ -110,14 +111,14 @@ async function nextMember(bytes: ByteReader): Promise<NextMember | undefined> {
     const bodyBytes = hasBody ? natural(ahead.records.get('size'), raw.sizeBytes) : 0;
     return { header: combine(raw, bodyBytes, ahead), bodyBytes };
   }
-  throw new Refusal('image-archive-invalid', { why: 'too many extended headers before one entry' });
+  throw embeddedError('image-archive-invalid', { why: 'too many extended headers before one entry' });
 }
 
 /** Whether the block was a header about the next member. */
 async function readAhead(bytes: ByteReader, raw: RawHeader, ahead: Ahead): Promise<boolean> {
   if (!'xgLK'.includes(raw.type)) return false;
   if (raw.sizeBytes > MAX_EXTENDED_HEADER_BYTES) {
-    throw new Refusal('image-archive-invalid', {
+    throw embeddedError('image-archive-invalid', {
       why: `an extended header is larger than ${MAX_EXTENDED_HEADER_BYTES} bytes`,
     });
   }
@@ -136,10 +137,10 @@ function combine(raw: RawHeader, bodyBytes: number, { records, longName, longLin
   const isSparse = raw.type === 'S' || [...records.keys()].some((key) => key.startsWith('GNU.sparse.'));
   if (kind === undefined || isSparse) {
     const what = isSparse ? 'a sparse file' : `of the unknown type ${JSON.stringify(raw.type)}`;
-    throw new Refusal('image-archive-invalid', { why: `the entry ${JSON.stringify(name)} is ${what}` });
+    throw embeddedError('image-archive-invalid', { why: `the entry ${JSON.stringify(name)} is ${what}` });
   }
   if (raw.deviceMajor > MAX_DEVICE_MAJOR || raw.deviceMinor > MAX_DEVICE_MINOR) {
-    throw new Refusal('image-archive-invalid', {
+    throw embeddedError('image-archive-invalid', {
       why: `the entry ${JSON.stringify(name)} has a device number too large`,
     });
   }
@@ -173,7 +174,7 @@ function timeOf(record: string | undefined, fallback: number): string {
 
 function idOf(record: string | undefined, fallback: number): number {
   const id = natural(record, fallback);
-  if (id > MAX_ID) throw new Refusal('image-archive-invalid', { why: `the user or group id ${id} is too large` });
+  if (id > MAX_ID) throw embeddedError('image-archive-invalid', { why: `the user or group id ${id} is too large` });
   return id;
 }
 
@@ -181,7 +182,7 @@ function natural(record: string | undefined, fallback: number): number {
   if (record === undefined || record === '') return fallback;
   const value = /^\d{1,16}$/.test(record) ? Number(record) : Number.NaN;
   if (!Number.isSafeInteger(value))
-    throw new Refusal('image-archive-invalid', { why: 'a pax header has a broken number' });
+    throw embeddedError('image-archive-invalid', { why: 'a pax header has a broken number' });
   return value;
 }
 
@@ -191,6 +192,6 @@ async function exactly(bytes: ByteReader, length: number): Promise<Buffer> {
   return taken;
 }
 
-function cutShort(): Refusal {
-  return new Refusal('image-archive-invalid', { why: 'unexpected EOF' });
+function cutShort(): RucheError {
+  return embeddedError('image-archive-invalid', { why: 'unexpected EOF' });
 }

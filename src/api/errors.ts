@@ -1,0 +1,383 @@
+import { type CodeOf, defineErrors } from '../base/index.ts';
+
+/** Errors of the HTTP API. Messages that Docker also has keep its wording, because clients match on them. */
+export const apiError = defineErrors({
+  'container-detach-keys-invalid': {
+    kind: 'invalid',
+    message: ({ keys }: { keys: string }) => `Invalid detach keys (${keys}) provided`,
+  },
+  'exec-detach-keys-invalid': {
+    kind: 'invalid',
+    message: ({ keys }: { keys: string }) => `Invalid escape keys (${keys}) provided`,
+  },
+  'engine-volume-prune-anonymous': {
+    kind: 'notImplemented',
+    message: ({ needs, has }: { needs: string; has: string }) =>
+      `pruning anonymous volumes only needs Docker Engine API ${needs}, the engine of this node speaks ${has}: prune all unused volumes (--all), or upgrade the engine`,
+  },
+  'api-no-such-exec': { kind: 'notFound', message: ({ id }: { id: string }) => `No such exec instance: ${id}` },
+  'api-body-not-object': {
+    kind: 'invalid',
+    message: () => 'the body must be one JSON object with the fields of the Engine API',
+  },
+  'disk-usage-type': { kind: 'invalid', message: ({ type }: { type: string }) => `unknown object type: ${type}` },
+  'engine-not-built': {
+    kind: 'notImplemented',
+    message: ({ what }: { what: string }) =>
+      `${what} is not implemented yet on the embedded engine: run Ruche with a Docker Engine for it`,
+  },
+  'container-runs': {
+    kind: 'conflict',
+    message: ({ name }: { name: string }) =>
+      `cannot remove container "${name}": container is running: stop the container before removing or force remove`,
+  },
+  'container-task-over': {
+    kind: 'conflict',
+    message: ({ name, service }: { name: string; service: string }) =>
+      `container ${name} belongs to a task of service ${service} that has ended and can't be started again: the service starts a new one by its restart policy; to start all of its tasks anew: docker service update --force ${service}`,
+  },
+  'container-without-image': { kind: 'invalid', message: () => 'no image specified: name one in the field Image' },
+  'exec-without-command': { kind: 'invalid', message: () => 'No exec command specified' },
+  'api-invalid-number': {
+    kind: 'invalid',
+    message: ({ name, value }: { name: string; value: string }) =>
+      `the query value ${name} must be a number, not "${value}"`,
+  },
+  'invalid-wait-condition': {
+    kind: 'invalid',
+    message: ({ condition }: { condition: string }) =>
+      `invalid condition: "${condition}": use not-running, next-exit or removed`,
+  },
+  'page-not-found': { kind: 'notFound', message: () => 'page not found' },
+  'client-too-old': {
+    kind: 'invalid',
+    message: ({ version, minimum }: { version: string; minimum: string }) =>
+      `client version ${version} is too old. Minimum supported API version is ${minimum}, please upgrade your client to a newer version`,
+  },
+  'client-too-new': {
+    kind: 'invalid',
+    message: ({ version, maximum }: { version: string; maximum: string }) =>
+      `client version ${version} is too new. Maximum supported API version is ${maximum}`,
+  },
+  'bad-path-escape': {
+    kind: 'invalid',
+    message: ({ path }: { path: string }) => `invalid URL escape in ${JSON.stringify(path)}`,
+  },
+  'body-too-large': {
+    kind: 'invalid',
+    message: ({ limitBytes }: { limitBytes: number }) =>
+      `http: request body too large: the limit for this call is ${limitBytes} bytes`,
+  },
+  'body-too-slow': {
+    kind: 'invalid',
+    message: ({ timeoutMs }: { timeoutMs: number }) => `the request's body did not arrive within ${timeoutMs} ms`,
+  },
+  'upgrade-body-chunked': {
+    kind: 'invalid',
+    message: () => 'a request that upgrades its connection must state the Content-Length of its body',
+  },
+  'origin-refused': {
+    kind: 'forbidden',
+    message: ({ header, value }: { header: string; value: string }) =>
+      `the loopback API refuses ${header} ${JSON.stringify(value)}: it serves local programs only, not web pages`,
+  },
+  'listener-insecure': {
+    kind: 'invalid',
+    message: ({ address }: { address: string }) =>
+      `refusing to serve the API on tcp://${address} without TLS: set tlsVerify with tlsCa, tlsCert and tlsKey, or for a loopback address insecureLoopback`,
+  },
+  'listener-not-loopback': {
+    kind: 'invalid',
+    message: ({ address }: { address: string }) =>
+      `insecureLoopback takes an address of the loopback interface only, not ${address}: anyone who reaches the API is root on this machine`,
+  },
+  'socket-taken': {
+    kind: 'conflict',
+    message: ({ path }: { path: string }) =>
+      `${path} is served by another process already; stop it, or choose another path with --socket`,
+  },
+  'plugin-unknown': {
+    kind: 'notFound',
+    message: ({ name }: { name: string }) => `plugin ${JSON.stringify(name)} not found`,
+  },
+  'socket-path-not-a-socket': {
+    kind: 'conflict',
+    message: ({ path }: { path: string }) =>
+      `${path} exists and is not a socket; remove it, or choose another path with --socket`,
+  },
+  'group-unknown': {
+    kind: 'invalid',
+    message: ({ group }: { group: string }) => `group ${group} is not in /etc/group; create it with: groupadd ${group}`,
+  },
+
+  'invalid-version': {
+    kind: 'invalid',
+    message: ({ object, value, why }: { object: string; value: string; why: string }) =>
+      object === 'secret' || object === 'config'
+        ? `invalid ${object} version`
+        : `invalid ${object} version '${value}': strconv.ParseUint: parsing ${JSON.stringify(value)}: ${why}`,
+  },
+  'invalid-bool': {
+    kind: 'invalid',
+    message: ({ name, value }: { name: string; value: string }) =>
+      `invalid value for ${name}: ${value}: strconv.ParseBool: parsing ${JSON.stringify(value)}: invalid syntax`,
+  },
+  'invalid-flag': {
+    kind: 'invalid',
+    message: ({ name, value }: { name: string; value: string }) => `invalid value for ${name}: ${value}`,
+  },
+  'invalid-filter': { kind: 'invalid', message: ({ key }: { key: string }) => `Invalid filter '${key}'` },
+  'invalid-filter-value': {
+    kind: 'internal',
+    message: ({ key, value }: { key: string; value: string }) => `Invalid ${key} filter: '${value}'`,
+  },
+  'malformed-filters': { kind: 'internal', message: ({ why }: { why: string }) => why },
+  'malformed-service-filters': { kind: 'invalid', message: ({ why }: { why: string }) => why },
+
+  'not-a-manager': {
+    kind: 'unavailable',
+    message: () =>
+      'This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again.',
+  },
+  'worker-not-manager': {
+    kind: 'unavailable',
+    message: () =>
+      "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.",
+  },
+  'manager-not-ready': {
+    kind: 'unavailable',
+    message: () =>
+      'This node is not a swarm manager. Manager is being prepared or has trouble connecting to the cluster.',
+  },
+  'swarm-certificates-expired': {
+    kind: 'unavailable',
+    message: () => 'Swarm certificates have expired. To replace them, leave the swarm and join again.',
+  },
+  'not-in-swarm': { kind: 'unavailable', message: () => 'This node is not part of a swarm' },
+  'already-in-swarm': {
+    kind: 'unavailable',
+    message: () =>
+      'This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join another one.',
+  },
+  'swarm-not-locked': { kind: 'conflict', message: () => 'swarm is not locked' },
+  'leave-locked': {
+    kind: 'unavailable',
+    message: () => 'Swarm is encrypted and locked. Please unlock it first or use `--force` to ignore this message.',
+  },
+  'leave-last-manager': {
+    kind: 'unavailable',
+    message: () =>
+      'You are attempting to leave the swarm on a node that is participating as a manager. Removing the last manager erases all current state of the swarm. Use `--force` to ignore this message. ',
+  },
+  'leave-loses-quorum': {
+    kind: 'unavailable',
+    message: ({ left, total }: { left: number; total: number }) =>
+      `You are attempting to leave the swarm on a node that is participating as a manager. Removing this node leaves ${left} managers out of ${total}. Without a Raft quorum your swarm will be inaccessible. The only way to restore a swarm that has lost consensus is to reinitialize it with \`--force-new-cluster\`. Use \`--force\` to suppress this message.`,
+  },
+  'leave-manager': {
+    kind: 'unavailable',
+    message: () =>
+      'You are attempting to leave the swarm on a node that is participating as a manager. The only way to restore a swarm that has lost consensus is to reinitialize it with `--force-new-cluster`. Use `--force` to suppress this message.',
+  },
+
+  'socket-path-long': {
+    kind: 'invalid',
+    message: ({ path, limit }: { path: string; limit: number }) =>
+      `the path of the socket ${path} is too long for the kernel: choose one of at most ${limit} bytes with --socket`,
+  },
+  'listen-address-unusable': {
+    kind: 'conflict',
+    message: ({ address, reason }: { address: string; reason: string }) =>
+      `nothing can be served at ${address}: ${reason}. Choose another address ("listen" in the configuration, --metrics-addr for metrics)`,
+  },
+  'listen-address-empty': { kind: 'invalid', message: () => 'invalid ListenAddr "": invalid empty address' },
+  'listen-address-bad': {
+    kind: 'invalid',
+    message: () => 'listen address must be an IP address or network interface (with optional port number)',
+  },
+  'listen-port-bad': {
+    kind: 'internal',
+    message: ({ port }: { port: string }) =>
+      `manager stopped: failed to listen on remote API address: listen tcp: address ${port}: invalid port`,
+  },
+  'advertise-address-bad': {
+    kind: 'invalid',
+    message: () => 'advertise address must be a non-zero IP address or network interface (with optional port number)',
+  },
+  'data-path-address-bad': {
+    kind: 'invalid',
+    message: () => 'data path address must be a non-zero IP address or network interface (without a port number)',
+  },
+  'advertise-address-ambiguous': {
+    kind: 'invalid',
+    message: ({ where, first, second }: { where: string; first: string; second: string }) =>
+      `could not choose an IP address to advertise since this system has multiple addresses on ${where} (${first} and ${second})`,
+  },
+  'advertise-address-none': { kind: 'invalid', message: () => "could not find the system's IP address" },
+  'remote-address-missing': { kind: 'invalid', message: () => 'at least 1 RemoteAddr is required to join' },
+  'network-type-filter': {
+    kind: 'internal',
+    message: ({ value }: { value: string }) => `invalid filter: 'type'='${value}'`,
+  },
+  'network-dangling-filter': {
+    kind: 'invalid',
+    message: () => `invalid value for filter 'dangling', must be "true" (or "1"), or "false" (or "0")`,
+  },
+  'network-until-filter': {
+    kind: 'invalid',
+    message: ({ value }: { value: string }) =>
+      `invalid filter 'until': ${JSON.stringify(value)} is no time and no duration`,
+  },
+  'network-name-taken': {
+    kind: 'conflict',
+    message: ({ name }: { name: string }) => `network with name ${name} already exists`,
+  },
+  /** The same name in other letters. */
+  'network-name-conflict': {
+    kind: 'internal',
+    rpc: 'Unknown',
+    message: () => 'name conflicts with an existing object',
+  },
+  'overlay-without-swarm': {
+    kind: 'internal',
+    message: () =>
+      'This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again.',
+  },
+  'swarm-scope-without-swarm': {
+    kind: 'forbidden',
+    message: () => 'cannot create a swarm scoped network when swarm is not active',
+  },
+  'overlay-from-worker': {
+    kind: 'forbidden',
+    message: () =>
+      'Cannot create a multi-host network from a worker node. Please create the network from a manager node.',
+  },
+  'ingress-present': {
+    kind: 'conflict',
+    rpc: 'AlreadyExists',
+    message: ({ id }: { id: string }) => `ingress network (${id}) is already present`,
+  },
+  'ingress-missing': {
+    kind: 'invalid',
+    rpc: 'FailedPrecondition',
+    message: () => 'service needs ingress network, but no ingress network is present',
+  },
+  'ingress-in-use': {
+    kind: 'invalid',
+    rpc: 'FailedPrecondition',
+    message: ({ service }: { service: string }) =>
+      `ingress network cannot be removed because service ${service} depends on it`,
+  },
+  'network-in-use': {
+    kind: 'invalid',
+    rpc: 'FailedPrecondition',
+    message: ({ id, user, by }: { id: string; user: string; by: string }) => `network ${id} is in use by ${user} ${by}`,
+  },
+  'subnet-taken': {
+    kind: 'conflict',
+    message: ({ subnet, other, network }: { subnet: string; other: string; network: string }) =>
+      `subnet ${subnet} overlaps subnet ${other} of network ${network}: choose another one`,
+  },
+  'subnet-on-node': {
+    kind: 'conflict',
+    message: ({ subnet, what, node }: { subnet: string; what: string; node: string }) =>
+      `subnet ${subnet} overlaps ${what} on node ${node}, which could not tell the two apart: choose another one`,
+  },
+  'vxlan-id-taken': {
+    kind: 'conflict',
+    message: ({ id, network }: { id: number; network: string }) =>
+      `VXLAN id ${id} belongs to network ${network}: choose another one`,
+  },
+  'service-network-local': {
+    kind: 'forbidden',
+    message: ({ name }: { name: string }) =>
+      `The network ${name} cannot be used with services. Only networks scoped to the swarm can be used, such as those created with the overlay driver.`,
+  },
+  'service-network-none': {
+    kind: 'notFound',
+    message: ({ name }: { name: string }) =>
+      `could not find the corresponding predefined swarm network: network ${name} not found`,
+  },
+  'network-predefined': {
+    kind: 'forbidden',
+    message: ({ name }: { name: string }) => `${name} is a pre-defined network and cannot be removed`,
+  },
+  'object-ambiguous': {
+    kind: 'invalid',
+    message: ({ object, id, matches }: { object: string; id: string; matches: number }) =>
+      `${object} ${id} is ambiguous (${matches} matches found)`,
+  },
+  'update-out-of-sequence': { kind: 'internal', rpc: 'Unknown', message: () => 'update out of sequence' },
+  'payload-name-taken': {
+    kind: 'conflict',
+    rpc: 'AlreadyExists',
+    message: ({ object, name }: { object: string; name: string }) => `${object} ${name} already exists`,
+  },
+  'service-name-taken': {
+    kind: 'conflict',
+    rpc: 'AlreadyExists',
+    message: ({ name }: { name: string }) => `name conflicts with an existing object: service ${name} already exists`,
+  },
+  'service-rename': {
+    kind: 'notImplemented',
+    rpc: 'Unimplemented',
+    message: () => 'renaming services is not supported',
+  },
+  'service-mode-change': {
+    kind: 'notImplemented',
+    rpc: 'Unimplemented',
+    message: () => 'service mode change is not allowed',
+  },
+  'service-no-previous-spec': {
+    kind: 'invalid',
+    rpc: 'FailedPrecondition',
+    message: ({ id }: { id: string }) => `service ${id} does not have a previous spec`,
+  },
+  'service-network-not-found': {
+    kind: 'internal',
+    message: ({ name }: { name: string }) => `network ${name} not found`,
+  },
+  'registry-auth-from': { kind: 'internal', message: () => 'unsupported registryAuthFrom value' },
+  'rollback-option': {
+    kind: 'internal',
+    message: ({ value }: { value: string }) => `unrecognized rollback option ${value}`,
+  },
+  'logs-no-stream': { kind: 'internal', message: () => 'Bad parameters: you must choose at least one stream' },
+  'logs-bad-tail': { kind: 'internal', message: () => 'tail value must be a positive integer or "all"' },
+  'logs-negative-tail': { kind: 'internal', message: () => 'negative tail values not supported' },
+  'logs-bad-since': {
+    kind: 'internal',
+    message: ({ value }: { value: string }) =>
+      `could not parse since timestamp: strconv.ParseInt: parsing ${JSON.stringify(value)}: invalid syntax`,
+  },
+  'logs-incomplete': {
+    kind: 'unavailable',
+    rpc: 'Unknown',
+    retryable: true,
+    message: ({ reasons }: { reasons: string }) =>
+      `warning: incomplete log stream. some logs could not be retrieved for the following reasons: ${reasons}`,
+  },
+  'logs-mixed-terminal': {
+    kind: 'invalid',
+    message: () => 'tasks with and without a terminal have different output formats, ask for their logs one by one',
+  },
+  'events-bad-time': {
+    kind: 'internal',
+    message: ({ value }: { value: string }) => `strconv.ParseInt: parsing ${JSON.stringify(value)}: invalid syntax`,
+  },
+  'events-since-after-until': {
+    kind: 'invalid',
+    message: ({ since, until }: { since: string; until: string }) =>
+      `\`since\` time (${since}) cannot be after \`until\` time (${until})`,
+  },
+  'swarm-state-unusable': {
+    kind: 'unavailable',
+    message: ({ reason }: { reason: string }) => `This node is in a swarm that it can't take part in now: ${reason}`,
+  },
+});
+
+declare module '../base/index.ts' {
+  interface ErrorCodes {
+    api: CodeOf<typeof apiError>;
+  }
+}

@@ -1,0 +1,76 @@
+import { type CodeOf, defineErrors } from '../../../base/index.ts';
+
+/** Volume errors of the embedded engine. Messages that Docker also has keep its wording. */
+export const volumeError = defineErrors({
+  'volume-name-short': {
+    kind: 'invalid',
+    message: ({ name }: { name: string }) =>
+      `create ${name}: volume name is too short, names should be at least two alphanumeric characters`,
+  },
+  'volume-name-long': {
+    kind: 'invalid',
+    message: ({ name }: { name: string }) =>
+      `create ${name}: volume name is too long, names have at most 255 characters`,
+  },
+  'volume-name-invalid': {
+    kind: 'invalid',
+    message: ({ name }: { name: string }) =>
+      `create ${name}: ${JSON.stringify(name)} includes invalid characters for a local volume name, only "[a-zA-Z0-9][a-zA-Z0-9_.-]" are allowed. If you intended to pass a host directory, use absolute path`,
+  },
+  'volume-driver-unknown': {
+    kind: 'notFound',
+    message: ({ name, driver }: { name: string; driver: string }) =>
+      `create ${name}: error looking up volume plugin ${driver}: plugin "${driver}" not found`,
+  },
+  'volume-option-unknown': {
+    kind: 'invalid',
+    message: ({ name, option }: { name: string; option: string }) => `create ${name}: invalid option: "${option}"`,
+  },
+  'volume-option-missing': {
+    kind: 'invalid',
+    message: ({ name, option }: { name: string; option: string }) =>
+      `create ${name}: missing required option: "${option}"`,
+  },
+  'volume-size-option': {
+    kind: 'invalid',
+    message: ({ name }: { name: string }) => `create ${name}: quota size requested but no quota support`,
+  },
+  'volume-unknown': { kind: 'notFound', message: ({ name }: { name: string }) => `get ${name}: no such volume` },
+  'volume-in-use': {
+    kind: 'conflict',
+    message: ({ name, containers }: { name: string; containers: string }) =>
+      `remove ${name}: volume is in use - [${containers}]`,
+  },
+  'volume-still-mounted': {
+    kind: 'conflict',
+    message: ({ name, path }: { name: string; path: string }) =>
+      `remove ${name}: ${path} is not an empty directory, its device may still be mounted: look at it, unmount it and try again`,
+  },
+  'volume-filter-unknown': { kind: 'invalid', message: ({ key }: { key: string }) => `Invalid filter '${key}'` },
+  'volume-filter-invalid': {
+    kind: 'invalid',
+    message: ({ key, value }: { key: string; value: string }) => `Invalid filter '${key}=[${value}]'`,
+  },
+  'volume-mount-failed': {
+    kind: 'internal',
+    message: ({ target, why }: { target: string; why: string }) =>
+      `error while mounting volume '${target}': failed to mount local volume: ${why}`,
+  },
+  'volume-disk-full': {
+    kind: 'unavailable',
+    retryable: true,
+    message: ({ name, directory }: { name: string; directory: string }) =>
+      `no space left on device for the image's content in volume ${name}: free some below ${directory}, for example with docker volume prune`,
+  },
+  'volume-copy-failed': {
+    kind: 'internal',
+    message: ({ name, why }: { name: string; why: string }) =>
+      `failed to copy the image's content into volume ${name}: ${why}`,
+  },
+});
+
+declare module '../../../base/index.ts' {
+  interface ErrorCodes {
+    volume: CodeOf<typeof volumeError>;
+  }
+}

@@ -1,0 +1,317 @@
+import { type CodeOf, defineErrors, invalidArgument } from '../base/index.ts';
+
+/** Validation and decoding errors. Messages that Docker also has keep its wording, because clients match on them. */
+export const modelError = defineErrors({
+  'version-too-old': {
+    kind: 'unavailable',
+    message: ({
+      level,
+      since,
+      version,
+      newest,
+    }: {
+      level: number;
+      since?: string | undefined;
+      version: string;
+      newest: number;
+    }) =>
+      `this swarm works with feature level ${level}, and Ruche ${version} knows levels up to ${newest} only: install ${since === undefined ? 'a later version' : `Ruche ${since} or a later one`}`,
+  },
+  'version-too-new': {
+    kind: 'unavailable',
+    message: ({
+      level,
+      since,
+      version,
+      oldest,
+    }: {
+      level: number;
+      since?: string | undefined;
+      version: string;
+      oldest: number;
+    }) =>
+      `this swarm works with feature level ${level}, and Ruche ${version} knows levels from ${oldest} on only: bring all nodes to a version between ${since ?? 'the one that ran'} and ${version} first`,
+  },
+  // Reading JSON: texts of Go's encoding/json and of Docker's reader around it.
+  'json-empty': { kind: 'invalid', message: () => 'got EOF while reading request body' },
+  'json-cut': { kind: 'invalid', message: () => 'unexpected EOF' },
+  'json-ended': { kind: 'invalid', message: () => 'unexpected end of JSON input' },
+  'json-syntax': {
+    kind: 'invalid',
+    message: ({ character, where }: { character: string; where: string }) => `invalid character ${character} ${where}`,
+  },
+  'json-trailing': { kind: 'invalid', message: () => 'unexpected content after JSON' },
+  'json-type': {
+    kind: 'invalid',
+    message: ({ value, field, type }: { value: string; field?: string | undefined; type: string }) =>
+      field === undefined
+        ? `json: cannot unmarshal ${value} into Go value of type ${type}`
+        : `json: cannot unmarshal ${value} into Go struct field ${field} of type ${type}`,
+  },
+  'json-base64': {
+    kind: 'invalid',
+    message: ({ offset }: { offset: number }) => `illegal base64 data at input byte ${offset}`,
+  },
+  'json-time': {
+    kind: 'invalid',
+    message: ({ value }: { value: string }) =>
+      `parsing time ${JSON.stringify(value)} as "2006-01-02T15:04:05Z07:00": cannot parse it`,
+  },
+  'json-too-deep': { kind: 'invalid', message: () => 'exceeded max depth' },
+  'json-too-large': {
+    kind: 'invalid',
+    message: ({ limit }: { limit: number }) => `the document has more than ${limit} characters`,
+  },
+
+  // Names.
+  'name-missing': invalidArgument(() => 'name must be provided'),
+  'meta-name-missing': invalidArgument(() => 'meta: name must be provided'),
+  'name-not-dns': invalidArgument(() => 'name must be valid as a DNS name component'),
+  'name-too-long': invalidArgument(() => 'name must be 63 characters or fewer'),
+  'secret-name-invalid': invalidArgument(
+    () =>
+      'invalid name, only 64 [a-zA-Z0-9-_.] characters allowed, and the start and end character must be [a-zA-Z0-9]',
+  ),
+  'network-name-invalid': { kind: 'internal', message: ({ name }: { name: string }) => `invalid name: ${name}` },
+  'swarm-name-invalid': { kind: 'invalid', message: () => 'swarm spec must be named "default"' },
+
+  // Services, in the order in which Swarm checks.
+  'runtime-mismatch': { kind: 'invalid', message: () => 'mismatched Runtime and *Spec fields' },
+  'runtime-unsupported': { kind: 'invalid', message: () => 'unsupported runtime' },
+  'plugin-mode': { kind: 'invalid', message: () => 'plugins must not use replicated mode' },
+  'plugin-experimental': { kind: 'internal', message: () => 'runtime type "plugin" only supported in experimental' },
+  'credential-spec-invalid': {
+    kind: 'invalid',
+    message: ({ why }: { why: string }) => `invalid CredentialSpec: ${why}`,
+  },
+  'seccomp-mode-invalid': {
+    kind: 'invalid',
+    message: ({ value }: { value: string }) => `invalid seccomp mode: ${JSON.stringify(value)}`,
+  },
+  'apparmor-mode-invalid': {
+    kind: 'invalid',
+    message: ({ value }: { value: string }) => `invalid AppArmor mode: ${JSON.stringify(value)}`,
+  },
+  'config-reference-invalid': { kind: 'invalid', message: ({ why }: { why: string }) => `invalid Config: ${why}` },
+  'mount-type-invalid': {
+    kind: 'invalid',
+    message: ({ value }: { value: string }) => `invalid MountType: ${JSON.stringify(value)}`,
+  },
+  'mount-propagation-invalid': {
+    kind: 'invalid',
+    message: ({ value }: { value: string }) => `invalid MountPropagation: ${JSON.stringify(value)}`,
+  },
+  'restart-condition-invalid': {
+    kind: 'invalid',
+    message: ({ value }: { value: string }) => `invalid RestartCondition: ${JSON.stringify(value)}`,
+  },
+  'update-action-invalid': {
+    kind: 'invalid',
+    message: ({ value }: { value: string }) => `unrecognized update failure action ${value}`,
+  },
+  'update-order-invalid': {
+    kind: 'invalid',
+    message: ({ value }: { value: string }) => `unrecognized update order ${value}`,
+  },
+  'resolution-mode-invalid': {
+    kind: 'invalid',
+    message: ({ value }: { value: string }) => `invalid resolution mode: ${JSON.stringify(value)}`,
+  },
+  'service-modes': { kind: 'invalid', message: () => 'must specify only one service mode' },
+  'cpu-too-small': invalidArgument(({ cpus }: { cpus: string }) => `invalid cpu value ${cpus}: Must be at least 0.001`),
+  'memory-too-small': invalidArgument(
+    ({ bytes }: { bytes: string }) => `invalid memory value ${bytes}: Must be at least 4MiB`,
+  ),
+  'swap-without-limit': invalidArgument(() => 'memory swap provided, but no memory-limit was set'),
+  'duration-negative': invalidArgument(({ name }: { name: string }) => `TaskSpec: ${name} cannot be negative`),
+  'failure-ratio-invalid': invalidArgument(
+    () => 'TaskSpec: update-maxfailureratio cannot be less than 0 or bigger than 1',
+  ),
+  'constraint-no-operator': {
+    kind: 'internal',
+    rpc: 'Unknown',
+    message: () => 'constraint expected one operator from ==, !=',
+  },
+  'constraint-key-invalid': {
+    kind: 'internal',
+    rpc: 'Unknown',
+    message: ({ key }: { key: string }) => `key '${key}' is invalid`,
+  },
+  'constraint-value-invalid': {
+    kind: 'internal',
+    rpc: 'Unknown',
+    message: ({ value }: { value: string }) => `value '${value}' is invalid`,
+  },
+  'reference-malformed': invalidArgument(({ object }: { object: string }) => `malformed ${object} reference`),
+  'reference-no-target': invalidArgument(
+    ({ object }: { object: string }) => `malformed ${object} reference, no target provided`,
+  ),
+  'reference-no-file-name': invalidArgument(
+    ({ object }: { object: string }) => `malformed file ${object} reference, invalid target file name provided`,
+  ),
+  'reference-conflict': invalidArgument(
+    ({ object, first, second, target }: { object: string; first: string; second: string; target: string }) =>
+      `${object} references '${first}' and '${second}' have a conflicting target: '${target}'`,
+  ),
+  'credential-config-missing': invalidArgument(
+    ({ id }: { id: string }) =>
+      `CredentialSpec references config '${id}', but that config isn't in config references with RuntimeTarget`,
+  ),
+  'references-not-found': invalidArgument(
+    ({ object, names, isMany }: { object: string; names: string; isMany: boolean }) =>
+      `${object}${isMany ? 's' : ''} not found: ${names}`,
+  ),
+  'template-invalid': invalidArgument(({ why }: { why: string }) => why),
+  'image-missing': invalidArgument(() => 'ContainerSpec: image reference must be provided'),
+  'image-invalid': invalidArgument(
+    ({ image }: { image: string }) => `ContainerSpec: ${JSON.stringify(image)} is not a valid repository/tag`,
+  ),
+  'mount-duplicate': invalidArgument(
+    ({ target }: { target: string }) => `ContainerSpec: duplicate mount point: ${target}`,
+  ),
+  'healthcheck-too-short': invalidArgument(
+    ({ name }: { name: string }) => `ContainerSpec: ${name} in HealthConfig cannot be less than 1ms`,
+  ),
+  'healthcheck-retries': invalidArgument(() => 'ContainerSpec: Retries in HealthConfig cannot be negative'),
+  'replicas-invalid': invalidArgument(() => 'Number of replicas must be non-negative'),
+  'job-concurrency-invalid': invalidArgument(() => 'Maximum concurrent jobs must not be negative'),
+  'job-completions-invalid': invalidArgument(() => 'Total completed jobs must not be negative'),
+  'job-update-config': invalidArgument(() => 'Jobs may not have an update config'),
+  'ports-dnsrr': invalidArgument(() => "EndpointSpec: port published with ingress mode can't be used with dnsrr mode"),
+  'ports-duplicate': invalidArgument(() => 'EndpointSpec: duplicate published ports provided'),
+  'port-in-use': invalidArgument(
+    ({ port, service, id, how }: { port: number; service: string; id: string; how: string }) =>
+      `port '${port}' is already in use by service '${service}' (${id}) as ${how} port`,
+  ),
+  'network-is-ingress': invalidArgument(
+    ({ name }: { name: string }) =>
+      `Service cannot be explicitly attached to the ingress network ${JSON.stringify(name)}`,
+  ),
+  /** What Swarm accepts though it can never run; refused here, on purpose (behaviour reference 16). */
+  'never-works': invalidArgument(({ what }: { what: string }) => what),
+  'label-unknown': invalidArgument(
+    ({ label, nearest }: { label: string; nearest?: string | undefined }) =>
+      `unknown label ${JSON.stringify(label)}: Ruche knows all labels that begin with "ruche."` +
+      (nearest === undefined ? ', and there is none like it' : `; did you mean ${JSON.stringify(nearest)}?`),
+  ),
+  'label-value-invalid': invalidArgument(
+    ({ label, value, expected }: { label: string; value: string; expected: string }) =>
+      `label ${label}: ${JSON.stringify(value)} is not ${expected}`,
+  ),
+
+  // Nodes, secrets, configs.
+  'node-role-invalid': {
+    kind: 'invalid',
+    message: ({ value }: { value: string }) => `invalid Role: ${JSON.stringify(value)}`,
+  },
+  'node-availability-invalid': {
+    kind: 'invalid',
+    message: ({ value }: { value: string }) => `invalid Availability: ${JSON.stringify(value)}`,
+  },
+  'secret-data-size': invalidArgument(() => 'secret data must be larger than 0 and less than 512000 bytes'),
+  'secret-driver-name': invalidArgument(() => 'secret driver must have a name'),
+  'secret-driver-unknown': {
+    kind: 'internal',
+    rpc: 'Unknown',
+    message: ({ name }: { name: string }) => `plugin ${JSON.stringify(name)} not found`,
+  },
+  'config-data-size': invalidArgument(() => 'config data must be larger than 0 and less than 1024000 bytes'),
+  'only-labels': invalidArgument(() => 'only updates to Labels are allowed'),
+  'object-in-use': invalidArgument(
+    ({ object, name, services, isMany }: { object: string; name: string; services: string; isMany: boolean }) =>
+      `${object} '${name}' is in use by the following service${isMany ? 's' : ''}: ${services}`,
+  ),
+
+  // Networks.
+  'subnet-invalid': {
+    kind: 'internal',
+    message: ({ subnet }: { subnet: string }) => `Invalid subnet ${subnet} : invalid CIDR address: ${subnet}`,
+  },
+  'ip-range-invalid': invalidArgument(({ range }: { range: string }) => `ipam configuration: invalid range ${range}`),
+  'ip-range-outside': invalidArgument(
+    ({ subnet, range }: { subnet: string; range: string }) =>
+      `ipam configuration: subnet ${subnet} does not contain range ${range}`,
+  ),
+  'gateway-invalid': invalidArgument(
+    ({ gateway }: { gateway: string }) => `ipam configuration: invalid gateway ${gateway}`,
+  ),
+  'gateway-outside': invalidArgument(
+    ({ subnet, gateway }: { subnet: string; gateway: string }) =>
+      `ipam configuration: subnet ${subnet} does not contain gateway ${gateway}`,
+  ),
+  'ipam-driver-unknown': invalidArgument(({ name }: { name: string }) => `error during lookup of plugin ${name}`),
+  'network-driver-unknown': {
+    kind: 'notFound',
+    message: ({ name }: { name: string }) => `plugin ${JSON.stringify(name)} not found`,
+  },
+  'network-config-twice': {
+    kind: 'forbidden',
+    message: () => 'user specified configurations are not supported if the network depends on a configuration network',
+  },
+  'network-config-operator': {
+    kind: 'forbidden',
+    message: () =>
+      'configuration network can only contain network specific fields. Network operator fields like [ ingress | internal | attachable | scope ] are not supported.',
+  },
+  'network-config-chain': {
+    kind: 'forbidden',
+    message: () => 'a configuration network cannot depend on another configuration network',
+  },
+  'network-scope-downgrade': {
+    kind: 'forbidden',
+    message: () => 'cannot downgrade network scope for overlay networks',
+  },
+  'vxlan-id-invalid': invalidArgument(
+    ({ value, last }: { value: string; last: number }) =>
+      `network: ${JSON.stringify(value)} is no VXLAN id: give numbers from 1 to ${last}, separated by commas`,
+  ),
+  'ingress-attachable': invalidArgument(() => 'ingress network cannot be attachable'),
+  'ingress-not-global': { kind: 'forbidden', message: () => 'Ingress network can only be global scope network' },
+
+  // The swarm's settings.
+  'certificate-expiry-too-short': invalidArgument(() => 'minimum certificate expiry time is: 1h0m0s'),
+  'heartbeat-negative': invalidArgument(() => 'heartbeat time period cannot be a negative duration'),
+  'signing-certificate-missing': invalidArgument(
+    () => 'if a signing CA key is provided, the signing CA cert must also be provided',
+  ),
+  'external-ca-protocol': {
+    kind: 'invalid',
+    message: ({ value }: { value: string }) => `invalid protocol: ${JSON.stringify(value)}`,
+  },
+  'init-settings-refused': {
+    kind: 'internal',
+    message: ({ why }: { why: string }) => `error updating cluster settings: ${why}`,
+  },
+  'init-availability': {
+    kind: 'internal',
+    message: ({ value }: { value: string }) => `invalid Availability: ${JSON.stringify(value)}`,
+  },
+  'data-path-port-invalid': {
+    kind: 'internal',
+    message: ({ port }: { port: number }) => `Datapath port number is not in valid range (1024-49151) : ${port}`,
+  },
+  'subnet-size-invalid': {
+    kind: 'internal',
+    message: ({ size }: { size: number }) => `subnet size is out of range: ${size}`,
+  },
+  'address-pool-invalid': {
+    kind: 'internal',
+    message: ({ pool }: { pool: string }) => `invalid base pool ${pool}: invalid CIDR address: ${pool}`,
+  },
+  'address-pool-too-small': {
+    kind: 'internal',
+    message: ({ pool, size }: { pool: string; size: number }) =>
+      `invalid CIDR: ${JSON.stringify(pool)}. Subnet size is too small for pool: ${size}`,
+  },
+  'swarm-locked': {
+    kind: 'unavailable',
+    message: () =>
+      'Swarm is encrypted and needs to be unlocked before it can be used. Please use "docker swarm unlock" to unlock it.',
+  },
+});
+
+declare module '../base/index.ts' {
+  interface ErrorCodes {
+    model: CodeOf<typeof modelError>;
+  }
+}

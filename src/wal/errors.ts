@@ -1,0 +1,48 @@
+import { type CodeOf, defineErrors } from '../base/index.ts';
+
+export const walError = defineErrors({
+  'log-disk-full': {
+    kind: 'unavailable',
+    retryable: true,
+    message: () => 'the disk that holds the cluster state is full: nothing was written. Free some space and try again',
+  },
+  'log-failed': {
+    kind: 'unavailable',
+    retryable: true,
+    message: ({ operation }: { operation: string }) =>
+      `the disk that holds the cluster state failed (${operation}): this daemon stops`,
+  },
+  'log-closed': { kind: 'unavailable', retryable: true, message: () => 'this daemon is stopping' },
+  'log-damaged': {
+    kind: 'internal',
+    message: ({ file, offset, reason }: { file: string; offset: number; reason: string }) =>
+      `the cluster state is damaged: ${file} at byte ${offset}: ${reason}. ` +
+      'Nothing was changed. Restore the state directory from a backup, or, where other managers are a majority, move the log away: this node then becomes a worker',
+  },
+  'log-wrong-key': {
+    kind: 'internal',
+    message: ({ file }: { file: string }) =>
+      `${file} was sealed with another key than the one in this node's key file. Restore the key file that belongs to this state`,
+  },
+  'log-newer-format': {
+    kind: 'internal',
+    message: ({ file, version, newest }: { file: string; version: number; newest: number }) =>
+      `${file} has format ${version}; this version of Ruche reads up to ${newest}. Nothing was changed. Start the newer version`,
+  },
+  'log-entry-too-large': {
+    kind: 'invalid',
+    message: ({ sizeBytes, limitBytes }: { sizeBytes: number; limitBytes: number }) =>
+      `an entry of ${sizeBytes} bytes exceeds the limit of ${limitBytes} bytes`,
+  },
+  'snapshot-gone': {
+    kind: 'unavailable',
+    retryable: true,
+    message: ({ index }: { index: number }) => `the snapshot at ${index} has been replaced by a newer one`,
+  },
+});
+
+declare module '../base/index.ts' {
+  interface ErrorCodes {
+    wal: CodeOf<typeof walError>;
+  }
+}

@@ -1,0 +1,31 @@
+import { expect, test } from 'vitest';
+import { sourceFiles } from './imports.ts';
+
+const production = sourceFiles('src').filter((file) => !file.isTest);
+const definingFiles = production.filter((file) => /^export const \w+ = defineErrors\(/m.test(file.text));
+const modules: Array<Record<string, { definitions?: object }>> = await Promise.all(
+  definingFiles.map((file) => import(new URL(`../../${file.path}`, import.meta.url).pathname)),
+);
+const codes = modules.flatMap(Object.values).flatMap((exported) => Object.keys(exported.definitions ?? {}));
+
+test('errors are defined only in files named errors.ts', () => {
+  expect(definingFiles.map((file) => file.path).filter((path) => !path.endsWith('/errors.ts'))).toEqual([]);
+});
+
+test('error codes are unique across packages', () => {
+  expect(codes).toContain('deadline-passed');
+  expect(codes.filter((code, index) => codes.indexOf(code) !== index)).toEqual([]);
+});
+
+test('error codes have the format that other nodes accept', () => {
+  expect(codes.filter((code) => !/^[a-z0-9-]{1,64}$/.test(code))).toEqual([]);
+});
+
+test('every error code is used', () => {
+  const text = sourceFiles('src')
+    .filter((file) => !file.path.endsWith('.test.ts'))
+    .map((file) => file.text)
+    .join('\n');
+  const used = new Set(text.match(/(?<!^ {2})'[a-z0-9-]+'/gm));
+  expect(codes.filter((code) => !used.has(`'${code}'`))).toEqual([]);
+});
