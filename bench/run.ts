@@ -38,6 +38,8 @@ try {
 } catch (error) {
   if (!interrupted.signal.aborted) throw error;
 }
+// The time goes to stderr, so that the output of --json contains only results.
+process.stderr.write(`${name} took ${process.uptime().toFixed(1)} s\n`);
 if (interrupted.signal.aborted) process.exitCode = 130;
 
 function header(): string {

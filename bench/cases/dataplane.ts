@@ -49,6 +49,21 @@ const damages = [
 
 const SERVICES = [10, 100, 1_000];
 
+/** The cases of a quick run, unless --only selects others. Each traffic case takes 6 s even in a quick run. */
+const QUICK_CASES: readonly string[] = [
+  'overlay throughput',
+  'vip requests',
+  'vip connections',
+  'mesh remote requests',
+  'vip latency',
+  'one change, 10 services',
+  'one change, 100 services',
+];
+
+function isSelected(name: string, { only, quick }: BenchOptions): boolean {
+  return only === undefined ? !quick || QUICK_CASES.includes(name) : name.includes(only);
+}
+
 /** What networks cost: each way beside the same devices and namespaces made by hand, with no more than one translation of an address. */
 export const bench: Bench = {
   name: 'dataplane',
@@ -63,8 +78,9 @@ export const bench: Bench = {
   },
 };
 
-async function* measureWays({ only = '', quick, signal, progress }: BenchOptions): AsyncIterable<Result> {
-  const wanted = wayCases.filter(({ name }) => name.includes(only));
+async function* measureWays(options: BenchOptions): AsyncIterable<Result> {
+  const { quick, signal, progress } = options;
+  const wanted = wayCases.filter(({ name }) => isSelected(name, options));
   if (wanted.length === 0) return;
   const [product, floor] = [new Product(), new ByHand()];
   const servers: ChildProcess[] = [];
@@ -120,10 +136,11 @@ async function* measureRepairs({ only = '', quick, signal, progress }: BenchOpti
   }
 }
 
-async function* measureChanges({ only = '', quick, signal, progress }: BenchOptions): AsyncIterable<Result> {
+async function* measureChanges(options: BenchOptions): AsyncIterable<Result> {
+  const { quick, signal, progress } = options;
   for (const services of SERVICES) {
     const name = `one change, ${services} services`;
-    if (!name.includes(only) || signal.aborted) continue;
+    if (!isSelected(name, options) || signal.aborted) continue;
     progress(name);
     const node = new BusyNode(services);
     try {

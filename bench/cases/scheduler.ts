@@ -15,6 +15,8 @@ import { replay, settle, type Took, took } from '../scheduler/schedule.ts';
 const MANY = 200_000;
 const ROUNDS = 5;
 const ROUNDS_OF_MANY = 2;
+/** The cases of a quick run, unless --only selects others. Every case fills four stores, which takes most of the time. */
+const QUICK_CASES = /^1k x 10k |^1k x 100k hundred$/;
 
 /** From tasks in the store to assignments committed through the log's codec, beside committing the same assignments ready-made. */
 export const bench: Bench = {
@@ -25,7 +27,7 @@ export const bench: Bench = {
     for (const [name, population] of cases()) {
       if (signal.aborted) return;
       if (only !== undefined && !name.includes(only)) continue;
-      if (quick && population.tasks > MANY) continue;
+      if (quick && (only === undefined ? !QUICK_CASES.test(name) : population.tasks > MANY)) continue;
       progress(name);
       const rounds = quick ? 1 : population.tasks > MANY ? ROUNDS_OF_MANY : ROUNDS;
       yield* measured(name, rounds, population);

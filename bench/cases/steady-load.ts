@@ -1,13 +1,14 @@
 import { until } from '../../test/support/command.ts';
 import { LabSwarm } from '../../test/support/lab-swarm.ts';
 import { Traffic } from '../../test/support/traffic/traffic.ts';
-import type { Bench } from '../runner/bench.ts';
+import type { Bench, BenchOptions } from '../runner/bench.ts';
 import { type Result, summarise } from '../runner/statistics.ts';
 
 const HOSTS = { managers: 3, workers: 5 };
 const QUICK_HOSTS = { managers: 3, workers: 0 };
 /** Of each of the two connections to each host and to the service's own address. */
 const EVERY_MS = 50;
+/** The minimum duration of the traffic. A quick run ends with its last step. */
 const LEAST_MS = 60_000;
 
 interface Step {
@@ -65,21 +66,19 @@ const steps: readonly Step[] = [
 export const bench: Bench = {
   name: 'steady-load',
   about: 'requests through all hosts and to the address of a service while its cluster is changed: none may fail',
-  async *run({ quick, host, progress, signal }) {
+  async *run(options) {
+    const { quick, host } = options;
     if (host !== undefined) return;
     const swarm = await LabSwarm.up(`load-${process.pid}`, quick ? QUICK_HOSTS : HOSTS);
     try {
-      yield* measure(swarm, { progress, signal });
+      yield* measure(swarm, options);
     } finally {
       await swarm.down();
     }
   },
 };
 
-async function* measure(
-  swarm: LabSwarm,
-  { progress, signal }: { readonly progress: (text: string) => void; readonly signal: AbortSignal },
-): AsyncIterable<Result> {
+async function* measure(swarm: LabSwarm, { quick, progress, signal }: BenchOptions): AsyncIterable<Result> {
   const traffic = await Traffic.begin(swarm, 3, EVERY_MS);
   const begunAt = Date.now();
   const times: Array<{ readonly name: string; readonly from: number; readonly to: number }> = [];
@@ -93,7 +92,7 @@ async function* measure(
     });
     times.push({ name, from, to: Date.now() });
   }
-  const leftMs = signal.aborted ? 0 : Math.max(0, begunAt + LEAST_MS - Date.now());
+  const leftMs = quick || signal.aborted ? 0 : Math.max(0, begunAt + LEAST_MS - Date.now());
   await new Promise((resolve) => setTimeout(resolve, leftMs));
   const { kept, new: fresh, lookups, floor } = await traffic.end();
   const requests = [...kept.all, ...fresh.all];

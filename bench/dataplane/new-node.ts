@@ -70,11 +70,13 @@ export class Newcomer {
     await apiCallOk(this.#manager, 'POST', '/networks/create', network);
     const Networks = [{ Target: 'bench' }];
     const on = (host: string) => ({ Constraints: [`node.hostname==${host}`] });
-    const client = { ContainerSpec: { Image: 'waits:1' }, Networks, Placement: on('node1') };
+    // As PID 1, both programs ignore SIGTERM, so every stop would take the full grace period of 10 s.
+    const StopSignal = 'SIGKILL';
+    const client = { ContainerSpec: { Image: 'waits:1', StopSignal }, Networks, Placement: on('node1') };
     await apiCallOk(this.#manager, 'POST', '/services/create', { Name: 'client', TaskTemplate: client });
     const [task] = await this.#running('client', 1);
     this.#client = (await readdir('/run/netns')).find((name) => name.endsWith(`-${task?.ID}`)) ?? '';
-    const served = { ContainerSpec: { Image: 'served:1' }, Networks, Placement: on('node2') };
+    const served = { ContainerSpec: { Image: 'served:1', StopSignal }, Networks, Placement: on('node2') };
     const ports = [{ PublishedPort: PUBLISHED, TargetPort: 80, Protocol: 'tcp' }];
     const spec = {
       Name: SERVED,

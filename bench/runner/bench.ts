@@ -1,7 +1,7 @@
 import type { Result } from './statistics.ts';
 
 export interface BenchOptions {
-  /** Fewer samples; the whole bench stays below 50 s. */
+  /** Runs fewer cases and samples, so that the benchmark takes at most about a minute on two idle cores. */
   readonly quick: boolean;
   /** Only the cases that go through the API, against the daemon at this socket, whatever it is. */
   readonly host: string | undefined;
