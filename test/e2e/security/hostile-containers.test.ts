@@ -62,12 +62,21 @@ test('a fork bomb stays within its limit, its neighbours and the daemon live on'
   await until('it is gone', () => isGone(id));
 });
 
-test('what ignores SIGTERM is killed after its grace period', async () => {
-  await service('deaf', ['--stop-grace-period', '1s'], 'trap "" TERM; echo up; while :; do sleep 1; done');
+test('a container that ignores SIGTERM is killed after its grace period', async () => {
+  const script = 'trap "echo ignored SIGTERM" TERM; echo up; while :; do sleep 0.1; done';
+  await service('deaf', ['--stop-grace-period', '3s'], script);
   const id = await containerOf('deaf');
-  await until('it does not listen', async () => (await docker('logs', id)) === 'up');
+  await until('the signal handler is installed', async () => (await docker('logs', id)) === 'up');
+  // Unlike removing the service, an update keeps the stopped container for inspection.
+  const requestedAt = Date.now();
+  await docker('service', 'update', '--detach', '--force', 'deaf');
+  const state = (field: string) => docker('inspect', '--format', `{{.State.${field}}}`, id);
+  await until('the container has exited', async () => (await state('Status')) === 'exited');
+  expect(await docker('logs', id)).toBe('up\nignored SIGTERM');
+  expect(await state('ExitCode')).toBe('137');
+  expect(Date.parse(await state('FinishedAt')) - requestedAt).toBeGreaterThanOrEqual(3_000);
   await docker('service', 'rm', 'deaf');
-  await until('it is gone', () => isGone(id), 10_000);
+  await until('the container is removed', () => isGone(id), 10_000);
 });
 
 test(

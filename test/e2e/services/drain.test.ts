@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import type { Task } from '../../../src/model/index.ts';
 import { Cluster } from '../../support/cluster.ts';
 import { until } from '../../support/command.ts';
 import { untilStopped } from '../../support/engines.ts';
@@ -74,12 +75,19 @@ test('one that finds no other place says so on its node and stays; taken back, i
   await docker('service rm tight');
 });
 
-test('after its time it stops all the same', async () => {
+test('a task without a replacement keeps running until the drain timeout, and then stops', async () => {
   const spread = ['--constraint', 'node.role==worker', '--replicas-max-per-node', '1', '--replicas', '2'];
-  await create('late', ...spread, '--label', 'ruche.drain.order=start-first', '--label', 'ruche.drain.timeout=2s');
+  await create('late', ...spread, '--label', 'ruche.drain.order=start-first', '--label', 'ruche.drain.timeout=4s');
   await untilRunning(cluster.manager, 'late', 2);
+  const task = await docker('service ps -q --no-trunc --filter node=node3 late');
+  const drainedAt = Date.now();
   await docker('node update --availability drain node3');
   await until('the task has stopped', async () => /^late\.\d\|Shutdown/m.test(await nodePs('node3')));
+  const { Status } = (await cluster.manager.get(`/tasks/${task}`)).body as Task;
+  expect(Status.State).toBe('shutdown');
+  expect(Date.parse(Status.Timestamp) - drainedAt).toBeGreaterThanOrEqual(4_000);
+  const states = await docker('service ps late --filter desired-state=running --format {{.CurrentState}}');
+  expect(states.match(/^\w+/gm)?.sort()).toEqual(['Pending', 'Running']);
   await docker('node update --availability active node3');
   await untilRunning(cluster.manager, 'late', 2);
   await docker('service rm late');

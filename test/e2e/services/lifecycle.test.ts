@@ -146,11 +146,20 @@ describe.each(engineKinds)('the docker CLI on the %s engine', (engine) => {
     );
     const now = (await docker('ps', '-q', '--no-trunc')).split('\n');
     const target = now.includes(victim) ? victim : (now[0] ?? '');
+    // A container is named SERVICE.SLOT.TASK.
+    const containers = async () =>
+      (await docker('ps', '--no-trunc', '--format', '{{.Names}} {{.ID}}')).split('\n').sort();
+    const slotOf = (container: string) => container.split('.').slice(0, 2).join('.');
+    const before = await containers();
     await docker('kill', target);
-    await until('another took its place', async () => {
-      const ids = (await docker('ps', '-q', '--no-trunc')).split('\n');
-      return ids.length === 2 && !ids.includes(target);
+    const after = await until('a new container is running', async () => {
+      const running = await containers();
+      return running.length === 2 && !running.some((container) => container.endsWith(target)) && running;
     });
+    expect(after.map(slotOf)).toEqual(before.map(slotOf));
+    expect(after.filter((container) => before.includes(container))).toEqual(
+      before.filter((container) => !container.endsWith(target)),
+    );
   });
 
   test('a stop signal and a grace period are obeyed', async () => {
