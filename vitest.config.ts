@@ -3,9 +3,10 @@ import { bundleHelpers } from './tools/bundle.ts';
 
 const shared = {
   pool: 'threads',
-  // No test waits for time to pass; this ends one that hangs, also on a machine that is busy.
-  testTimeout: 60_000,
-  hookTimeout: 60_000,
+  // These deadlines only end a test that hangs. They are generous so that the tests pass on a slow, busy machine.
+  testTimeout: 300_000,
+  hookTimeout: 300_000,
+  expect: { poll: { timeout: 60_000 } },
   // Files of a thread share what they have loaded: loading it anew for each took longer than its tests.
   isolate: false,
   // Node.js loads the sources itself, as it does for tools and benches: a quarter less processor time than through Vite.

@@ -1,61 +1,69 @@
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
-import { LONG } from './test/support/long.ts';
 
-/** What takes minutes begins first, so that the end is not one worker's alone. */
-const FIRST = [
-  'daemon-kill.test.ts',
-  'demo-updates.test.ts',
-  'cli-walk.test.ts',
-  'manager-faults.test.ts',
-  'lifecycle.test.ts',
-  'recovery.test.ts',
-  'health.test.ts',
-  'demo-scheduling.test.ts',
-  'demo-cluster.test.ts',
-  'lab.test.ts',
-  'demo-discovery.test.ts',
-  'slow-link.test.ts',
+/** Files that take minutes. They start first, so that the run does not end with a single busy worker. */
+const SLOWEST = [
+  'chaos/daemon-kill',
+  'demos/demo-updates',
+  'conformance/cli-walk',
+  'chaos/manager-faults',
+  'chaos/random-swarm',
+  'services/lifecycle',
+  'embedded/recovery',
+  'services/health',
+  'demos/demo-scheduling',
+  'demos/demo-cluster',
+  'cluster/lab',
+  'demos/demo-discovery',
+  'chaos/slow-link',
 ];
 
 /**
- * Played before the others, with the processors to itself. It gives a roll-back of three tasks 7 s besides its monitor period: dockerd needs 2 of
- * them, and all beside a cluster of busy daemons.
+ * Runs alone, before all other files. The recording allows a rollback of three tasks 7 s in addition to its monitor
+ * period. dockerd needs 2 s on an idle machine, but all 7 s next to a cluster of busy daemons.
  */
 const ALONE = 'test/e2e/conformance/recorded-responses.test.ts';
-const ALL = ['test/e2e/**/*.test.ts'];
 
-class LongestFirst extends BaseSequencer {
+/** After the slowest files, runs one suite after another, so that an interrupted run leaves whole suites completed. */
+class SlowestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const rank = ({ moduleId }: TestSpecification) => {
-      const place = FIRST.findIndex((name) => moduleId.endsWith(`/${name}`));
-      return place < 0 ? FIRST.length : place;
+      const index = SLOWEST.findIndex((name) => moduleId.endsWith(`/${name}.test.ts`));
+      return index < 0 ? SLOWEST.length : index;
     };
-    return (await super.sort(files)).sort((a, b) => rank(a) - rank(b));
+    return files.toSorted((a, b) => rank(a) - rank(b) || a.moduleId.localeCompare(b.moduleId));
   }
 }
 
 /**
- * Tests on the real kernel and real engines, as root, no retries. Four files at a time: much of it is waiting, and what they make
- * on the machine bears names of its own, as daemons that share a machine must have. The four go on from file to file with what they
- * have loaded: no file changes what modules hold.
+ * Tests that use the real kernel and real engines. They require root and a current dist/ruche.mjs, and are never retried.
+ *
+ * Four files run at a time, because they mostly wait and give unique names to everything that they create. Workers
+ * keep their loaded modules from one file to the next, so a test must not change module state.
  */
 export default defineConfig({
   test: {
     projects: [
       { extends: true, test: { name: 'alone', include: [ALONE], sequence: { groupOrder: 1 } } },
-      { extends: true, test: { name: 'together', include: ALL, exclude: [ALONE], sequence: { groupOrder: 2 } } },
+      {
+        extends: true,
+        test: {
+          name: 'parallel',
+          include: ['test/{smoke,e2e}/**/*.test.ts'],
+          exclude: [ALONE],
+          sequence: { groupOrder: 2 },
+        },
+      },
     ],
-    tags: [LONG],
     pool: 'forks',
     isolate: false,
     experimental: { viteModuleRunner: false, nodeLoader: false },
     maxWorkers: 4,
-    sequence: { sequencer: LongestFirst },
+    sequence: { sequencer: SlowestFirst },
     testTimeout: 60_000,
     expect: { poll: { timeout: 20_000 } },
     hookTimeout: 120_000,
-    // The CLI and dockerd, which runs itself again for each small task, are written in Go: they end long before they need their garbage collected.
+    // The docker CLI and the subprocesses of dockerd are Go programs that exit long before they need garbage collection.
     env: { GOGC: 'off', GOMEMLIMIT: '100MiB' },
   },
 });

@@ -1,39 +1,89 @@
-// A reporter of vitest: writes, as JSON, what `tools/test.ts` tells at the end of all tests.
+// A vitest reporter that writes the results for the summary of `tools/test.ts` and records which suites have passed.
 import { writeFileSync } from 'node:fs';
-import type { Reporter, SerializedError, TestModule } from 'vitest/node';
+import type { Reporter, SerializedError, TestCase, TestModule, TestSpecification, TestSuite } from 'vitest/node';
+import { clearPassed, markPassed, suiteOfFile } from './test-suites.ts';
+
+/** A test or a `describe` block that did not run. */
+export interface Skip {
+  readonly name: string;
+  readonly tests: number;
+  readonly reason: string;
+}
 
 export interface TestReport {
   readonly passed: number;
-  /** Where it failed, and why: tests, hooks, and files that could not be loaded. */
+  /** The location and the error of each failed test, failed hook and file that could not be loaded. */
   readonly failures: readonly string[];
+  readonly skips: readonly Skip[];
 }
 
-/** The variable that names the file. */
+/** The environment variable that holds the path of the JSON report. */
 export const REPORT_FILE = 'RUCHE_TEST_REPORT';
 
 export default class ReportWriter implements Reporter {
+  /** The files of each end-to-end suite that have not passed yet. */
+  readonly #remaining = new Map<string, Set<string>>();
+
+  onTestRunStart(files: readonly TestSpecification[]): void {
+    for (const { moduleId } of files) {
+      const suite = suiteOfFile(moduleId);
+      if (suite !== undefined) this.#remaining.set(suite, (this.#remaining.get(suite) ?? new Set()).add(moduleId));
+    }
+  }
+
+  /** Records a suite as soon as its last file passes, so that an interrupted run can be resumed. */
+  onTestModuleEnd(module: TestModule): void {
+    const suite = suiteOfFile(module.moduleId);
+    // Tests that were skipped without a reason were canceled, or a setup hook failed.
+    const isComplete = skipsOf(module).every(({ reason }) => reason !== NOT_REACHED);
+    if (suite === undefined || !module.ok() || !isComplete) return;
+    const remaining = this.#remaining.get(suite);
+    remaining?.delete(module.moduleId);
+    if (remaining?.size === 0) markPassed(suite);
+  }
+
   onTestRunEnd(modules: readonly TestModule[], unhandled: readonly SerializedError[]): void {
     const file = process.env[REPORT_FILE];
-    if (file === undefined) throw new Error(`${REPORT_FILE} has to name a file`);
+    if (file === undefined) throw new Error(`${REPORT_FILE} must be set to the path of the report`);
+    // An unhandled error can come from any of the suites.
+    if (unhandled.length > 0) clearPassed([...this.#remaining.keys()]);
     const report: TestReport = {
       passed: modules.reduce((sum, { children }) => sum + [...children.allTests('passed')].length, 0),
-      failures: [...modules.flatMap(failuresOf), ...unhandled.map((error) => `outside the tests: ${textOf(error)}`)],
+      failures: [...modules.flatMap(failuresOf), ...unhandled.map((error) => `unhandled error: ${textOf(error)}`)],
+      skips: modules.flatMap(skipsOf),
     };
     writeFileSync(file, JSON.stringify(report));
   }
 }
 
+const NOT_REACHED = 'not reached, because a setup hook failed or the run was canceled';
+
+/** Groups skipped tests under the outermost `describe` block that was skipped with a reason. */
+function skipsOf(module: TestModule): Skip[] {
+  const groups = Map.groupBy(module.children.allTests('skipped'), (test) => skippedScope(test) ?? module);
+  return Array.from(groups, ([scope, tests]) => ({
+    name: scope.type === 'module' ? module.relativeModuleId : `${module.relativeModuleId} > ${scope.fullName}`,
+    tests: tests.length,
+    reason: scope.meta().skipReason ?? NOT_REACHED,
+  }));
+}
+
+function skippedScope(task: TestCase | TestSuite): TestCase | TestSuite | undefined {
+  const outer = task.parent.type === 'suite' ? skippedScope(task.parent) : undefined;
+  return outer ?? (task.meta().skipReason === undefined ? undefined : task);
+}
+
 function failuresOf(module: TestModule): string[] {
-  const tell = (where: string, errors: readonly SerializedError[] = []) =>
+  const format = (where: string, errors: readonly SerializedError[] = []) =>
     errors.map((error) => `${module.relativeModuleId}: ${where}\n${textOf(error)}`);
   return [
-    ...tell('the file', module.errors()),
-    ...[...module.children.allSuites()].flatMap((suite) => tell(suite.fullName, suite.errors())),
-    ...[...module.children.allTests('failed')].flatMap((test) => tell(test.fullName, test.result().errors)),
+    ...format('top level', module.errors()),
+    ...[...module.children.allSuites()].flatMap((suite) => format(suite.fullName, suite.errors())),
+    ...[...module.children.allTests('failed')].flatMap((test) => format(test.fullName, test.result().errors)),
   ];
 }
 
-/** With what differed, and without the lines of vitest's own code. */
+/** Formats an error with its diff, and without the stack frames of vitest itself. */
 function textOf({ message, stack = '', diff }: SerializedError): string {
   const lines = stack.split('\n').filter((line) => !line.includes('/node_modules/'));
   return [...(stack.includes(message) ? [] : [message]), ...lines, ...(typeof diff === 'string' ? [diff] : [])].join(

@@ -1,125 +1,156 @@
-// What `npm test` runs after the set-up: types, lint, unit tests, simulations, bundle, and, as root, the tests on the real kernel and engines.
+// Runs one of the two test tiers and prints a summary.
+//
+//   npm test            types, lint, unit tests, the bundle, a few dozen simulator seeds, and test/smoke
+//   npm run test:full   the suites in test/e2e and the long simulator runs
 import { spawn } from 'node:child_process';
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, openSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { FULL_SIZE, LONG } from '../test/support/long.ts';
-import { oursInKernel } from './ours-in-kernel.ts';
-import { REPORT_FILE, type TestReport } from './test-report.ts';
+import { messageOf } from '../src/base/index.ts';
+import { kernelObjects } from './kernel-objects.ts';
+import { REPORT_FILE, type Skip, type TestReport } from './test-report.ts';
+import { clearPassed, e2eSuites, hasPassed, markPassed, simulatorSuites } from './test-suites.ts';
 
 interface Step {
   readonly name: string;
   readonly command: readonly string[];
-  /** Where `test-report.ts` writes. */
-  readonly report?: string;
 }
 
-/** `npm run test:all`. */
-const playsAll = parseArgs({ options: { all: { type: 'boolean', default: false } } }).values.all;
+const USAGE = `Usage: npm test
+       npm run test:full -- [--list] [--resume] [SUITE...]
 
-const reports = mkdtempSync(join(tmpdir(), 'ruche-test-'));
-// Some daemons are tried as another user, who is to reach his files.
-chmodSync(reports, 0o755);
-/** Where the steps make their temporary files: what of ours is there at the end was left behind. */
-const scratch = join(reports, 't');
-mkdirSync(scratch);
-/** What the daemons and tools compile is kept from start to start, as the service's unit has it: there are hundreds of starts. */
-const compiled = join(reports, 'compiled');
+  --list    list the suites and show which of them have passed
+  --resume  skip the suites that passed the last time they ran
+`;
+
+const allSuites = [...e2eSuites, ...simulatorSuites.keys()];
+const options = readArguments();
+if (options.list) {
+  listSuites();
+  process.exit(0);
+}
+
 const isRoot = process.getuid?.() === 0;
+const workDirectory = mkdtempSync(join(tmpdir(), 'ruche-test-'));
+// Some tests run a daemon as another user, who needs access to the files below this directory.
+chmodSync(workDirectory, 0o755);
+/** The TMPDIR of all steps. Anything named `ruche*` that remains in it at the end has leaked. */
+const scratch = join(workDirectory, 't');
+mkdirSync(scratch);
 
-function vitest(name: string, config: string, more: readonly string[] = []): Step {
-  const report = join(reports, `${name}.json`);
-  const reporters = ['--reporter=default', '--reporter=./tools/test-report.ts'];
-  return { name, command: ['node_modules/.bin/vitest', 'run', '--config', config, ...reporters, ...more], report };
-}
-
-/** Whole clusters on virtual time: enough to reach every fault and rare branch. */
-const SEEDS = '200';
-/** The same with managers that also lose each other; such a seed takes twice as long, or longer. */
-const CLUSTER_SEEDS = playsAll ? '200' : '60';
-
-/** With one thread, for each compiles everything for itself; and all processors are busy, so that V8 gets none for garbage. */
-function simulation(name: string, ...what: readonly string[]): Step {
-  const program = [process.execPath, '--single-threaded-gc', '--enable-source-maps', 'tools/sim.ts'];
-  return { name, command: [...program, '--no-shrink', '--threads', '1', ...what] };
-}
-
-const plans: readonly Step[] = [
-  simulation('sim', '--seeds', SEEDS, '--require-coverage'),
-  simulation('sim of managers', '--seeds', CLUSTER_SEEDS, '--managers', '3', '--require-coverage'),
-];
-/** The unit tests play them at a tenth of their size. */
-const largePlans = ['join-storm', 'retained-tasks'].map((plan) => simulation(plan, '--plan', plan, '--seeds', '3'));
-/** Those that have not begun, the longest first. */
-const simulations = [
-  ...(playsAll ? plans.toReversed() : plans),
-  simulation('self-test', '--self-test'),
-  ...(playsAll ? largePlans : []),
-];
-
-const checks: Step[] = [
-  { name: 'types', command: ['node_modules/.bin/tsc', '-p', '.'] },
-  { name: 'lint', command: ['node_modules/.bin/biome', 'check', '--error-on-warnings', '.'] },
-  vitest('unit', 'vitest.config.ts'),
-  { name: 'bundle', command: [process.execPath, 'tools/build.ts'] },
-];
-
-const counts = { passed: 0, failed: 0 };
-/** What failed and why: told once more at the end, where whoever has only the end of a long output finds it. */
+let passed = 0;
+/** Repeated in the summary, because CI systems often show only the end of the output. */
 const failures: string[] = [];
-const inKernelBefore = isRoot ? oursInKernel() : new Set();
-const simulated = [simulate()];
-for (const step of checks) await playAloud(step);
-simulated.push(simulate());
-// Among the short-lived processes of the tests on the kernel a simulation takes half as long again: only the end of the last one meets them.
-await Promise.race(simulated);
-if (isRoot) await playAloud(vitest('e2e', 'vitest.e2e.config.ts', playsAll ? [] : [`--tags-filter=!${LONG.name}`]));
-for (const told of await Promise.all(simulated)) process.stdout.write(told);
-const left = readdirSync(scratch).filter((name) => name.startsWith('ruche'));
-if (left.length > 0) {
-  failures.push(`left behind in ${scratch}: ${left.join(', ')}`);
-  counts.failed++;
-}
-const leftInKernel = isRoot ? [...oursInKernel().difference(inKernelBefore)] : [];
-if (leftInKernel.length > 0) {
-  failures.push(`left behind in the kernel: ${leftInKernel.join(', ')}`);
-  counts.failed++;
-}
-if (!isRoot) process.stdout.write('\nTests on the kernel and the engines were left out: they need root.\n');
-else if (!playsAll) process.stdout.write(`\n${LONG.description}\n`);
-// What was left behind is kept to be looked at; it may also be in use.
-if (left.length === 0) rmSync(reports, { recursive: true });
-for (const failure of failures) process.stdout.write(`\nFAILED ${failure}\n`);
-process.stdout.write(`\n${counts.passed} passed, ${counts.failed} failed\n`);
-process.exitCode = counts.failed === 0 ? 0 : 1;
+const skippedSuites: Array<{ readonly name: string; readonly reason: string }> = [];
+const skippedTests: Skip[] = [];
 
-/** Runs a step and counts it; gives the line that ends it. */
-async function play(step: Step, output: number | 'inherit'): Promise<string> {
-  const startedAt = performance.now();
-  const status = await run(step, output);
-  const seconds = ((performance.now() - startedAt) / 1000).toFixed(1);
-  count(step, status);
-  return `=== ${step.name}: ${status === 0 ? 'ok' : `failed (status ${status})`} in ${seconds} s\n`;
+const kernelBefore = isRoot ? kernelObjects() : new Set<string>();
+if (options.full) await runFullTier();
+else await runFastTier();
+printSummary();
+
+async function runFastTier(): Promise<void> {
+  const simulations = runInBackground([
+    simulation('sim-one-manager', '--seeds 24'),
+    simulation('sim-three-managers', '--seeds 12 --managers 3'),
+  ]);
+  await runInForeground({ name: 'types', command: ['node_modules/.bin/tsc', '-p', '.'] });
+  await runInForeground({ name: 'lint', command: ['node_modules/.bin/biome', 'check', '--error-on-warnings', '.'] });
+  await runInForeground(vitest('unit', 'vitest.config.ts', []));
+  const hasBundle = await buildBundle();
+  process.stdout.write(await simulations);
+  if (canRunOnKernel(['smoke'], hasBundle))
+    await runInForeground(vitest('smoke', 'vitest.e2e.config.ts', ['test/smoke/']));
+  checkForLeaks();
+  process.stdout.write(`\nThe ${allSuites.length} suites of the full tier run with \`npm run test:full\`.\n`);
 }
 
-async function playAloud(step: Step): Promise<void> {
-  process.stdout.write(`\n=== ${step.name}\n`);
-  process.stdout.write(await play(step, 'inherit'));
-}
+async function runFullTier(): Promise<void> {
+  const requested = allSuites.filter((suite) => options.suites.length === 0 || options.suites.includes(suite));
+  const done = options.resume ? requested.filter(hasPassed) : [];
+  skippedSuites.push(...done.map((name) => ({ name, reason: 'passed in an earlier run (--resume)' })));
+  const suites = requested.filter((suite) => !done.includes(suite));
+  clearPassed(suites);
 
-/** Plays one simulation after the other until none is left to begin; gives what they said. */
-async function simulate(): Promise<string> {
-  let told = '';
-  for (let step = simulations.shift(); step !== undefined; step = simulations.shift()) {
-    const file = join(reports, `${step.name}.txt`);
-    const end = await play(step, openSync(file, 'w'));
-    told += `\n=== ${step.name}\n${readFileSync(file, 'utf8')}${end}`;
+  const queue = [...simulatorSuites].flatMap(([name, args]) => (suites.includes(name) ? [simulation(name, args)] : []));
+  const lanes = [runInBackground(queue, markPassed), runInBackground(queue, markPassed)];
+  const e2e = suites.filter((suite) => e2eSuites.includes(suite));
+  if (e2e.length > 0 && canRunOnKernel(e2e, await buildBundle())) {
+    // A simulation takes 50% longer next to the many short-lived processes of the end-to-end tests. Those tests
+    // therefore start when one of the two lanes is idle, and overlap only with the end of the last simulation.
+    await Promise.race(lanes);
+    // All suites share one vitest run, so that its workers stay busy from one suite to the next.
+    const folders = e2e.map((suite) => `test/e2e/${suite}/`);
+    await runInForeground(vitest('e2e', 'vitest.e2e.config.ts', folders));
   }
-  return told;
+  for (const output of await Promise.all(lanes)) process.stdout.write(output);
+  // A leak cannot be attributed to one suite, so `--resume` has to repeat all of them.
+  if (!checkForLeaks()) clearPassed(e2e);
 }
 
-function run({ command, report }: Step, output: number | 'inherit'): Promise<number> {
+function buildBundle(): Promise<boolean> {
+  return runInForeground({ name: 'bundle', command: [process.execPath, 'tools/build.ts'] });
+}
+
+/** Returns whether suites that start real daemons can run. If they cannot, it records them as skipped. */
+function canRunOnKernel(suites: readonly string[], hasBundle: boolean): boolean {
+  if (isRoot && hasBundle) return true;
+  const reason = isRoot ? 'the bundle failed to build' : 'requires root';
+  skippedSuites.push(...suites.map((name) => ({ name, reason })));
+  return false;
+}
+
+function vitest(name: string, config: string, folders: readonly string[]): Step {
+  const reporters = ['--reporter=default', '--reporter=./tools/test-report.ts'];
+  return { name, command: ['node_modules/.bin/vitest', 'run', '--config', config, ...reporters, ...folders] };
+}
+
+/** Uses one thread, because every thread compiles the code again and the other CPUs are already busy. */
+function simulation(name: string, args: string): Step {
+  const program = [process.execPath, '--single-threaded-gc', '--enable-source-maps', 'tools/sim.ts'];
+  return { name, command: [...program, '--no-shrink', '--threads', '1', ...args.split(' ')] };
+}
+
+/** Runs a step with its output on the terminal and returns whether it passed. */
+async function runInForeground(step: Step): Promise<boolean> {
+  process.stdout.write(`\n=== ${step.name}\n`);
+  const { ok, footer } = await runStep(step, 'inherit');
+  process.stdout.write(footer);
+  return ok;
+}
+
+/** Takes steps from `queue`, which several callers may share, until it is empty. Returns their output. */
+async function runInBackground(queue: Step[], onPassed?: (name: string) => void): Promise<string> {
+  let output = '';
+  for (let step = queue.shift(); step !== undefined; step = queue.shift()) {
+    process.stdout.write(`=== ${step.name}: started in the background\n`);
+    const file = join(workDirectory, `${step.name}.txt`);
+    const { ok, footer } = await runStep(step, openSync(file, 'w'));
+    if (ok) onPassed?.(step.name);
+    output += `\n=== ${step.name}\n${readFileSync(file, 'utf8')}${footer}`;
+  }
+  return output;
+}
+
+/** Runs a step and adds it to the totals. A step that writes no report counts as one test. */
+async function runStep({ name, command }: Step, output: number | 'inherit'): Promise<{ ok: boolean; footer: string }> {
+  const reportFile = join(workDirectory, `${name}.json`);
+  const startedAt = performance.now();
+  const status = await spawnStep(command, reportFile, output);
+  const seconds = ((performance.now() - startedAt) / 1000).toFixed(1);
+  const ok = status === 0;
+  const report: TestReport = existsSync(reportFile)
+    ? JSON.parse(readFileSync(reportFile, 'utf8'))
+    : { passed: ok ? 1 : 0, failures: [], skips: [] };
+  passed += report.passed;
+  skippedTests.push(...report.skips);
+  failures.push(...report.failures.map((failure) => `${name}: ${failure}`));
+  if (!ok && report.failures.length === 0) failures.push(`${name}: exit status ${status}; see its output above`);
+  return { ok, footer: `=== ${name}: ${ok ? 'ok' : `failed (exit status ${status})`} in ${seconds} s\n` };
+}
+
+function spawnStep(command: readonly string[], reportFile: string, output: number | 'inherit'): Promise<number> {
   const [program = '', ...args] = command;
   return new Promise((resolve, reject) => {
     const child = spawn(program, args, {
@@ -127,13 +158,13 @@ function run({ command, report }: Step, output: number | 'inherit'): Promise<num
       env: {
         ...process.env,
         TMPDIR: scratch,
-        // Tests trust no authority but their own, and each start would read those of the machine.
+        // The tests trust only their own CAs, and Node.js would read these certificates at every start.
         NODE_EXTRA_CA_CERTS: undefined,
-        // All processors are busy: more threads for garbage wait for each other.
+        // All CPUs are busy, so additional garbage collector threads would only wait for each other.
         NODE_OPTIONS: `--v8-pool-size=1 ${process.env.NODE_OPTIONS ?? ''}`,
-        NODE_COMPILE_CACHE: compiled,
-        ...(playsAll && { [FULL_SIZE]: '1' }),
-        ...(report !== undefined && { [REPORT_FILE]: report }),
+        // The tests start hundreds of daemons. The systemd unit uses a compile cache too.
+        NODE_COMPILE_CACHE: join(workDirectory, 'compiled'),
+        [REPORT_FILE]: reportFile,
       },
     });
     child.on('error', reject);
@@ -141,16 +172,59 @@ function run({ command, report }: Step, output: number | 'inherit'): Promise<num
   });
 }
 
-function count(step: Step, status: number): void {
-  if (step.report === undefined || !existsSync(step.report)) {
-    counts[status === 0 ? 'passed' : 'failed']++;
-    if (status !== 0) failures.push(`${step.name}: status ${status}`);
-    return;
+/** Records leaked files and kernel objects as failures. Returns true if nothing has leaked. */
+function checkForLeaks(): boolean {
+  const files = readdirSync(scratch).filter((name) => name.startsWith('ruche'));
+  // Leaked files are kept for inspection. They may also still be in use.
+  if (files.length > 0) failures.push(`leaked files in ${scratch}: ${files.join(', ')}`);
+  else rmSync(workDirectory, { recursive: true });
+  const objects = isRoot ? [...kernelObjects().difference(kernelBefore)] : [];
+  if (objects.length > 0) failures.push(`leaked kernel objects: ${objects.join(', ')}`);
+  return files.length === 0 && objects.length === 0;
+}
+
+/** In the last line, a skipped suite counts as one, because its tests were never collected. */
+function printSummary(): void {
+  const tests = skippedTests.reduce((sum, skip) => sum + skip.tests, 0);
+  const lines = [
+    '',
+    `Skipped ${plural(skippedSuites.length, 'suite')} and ${plural(tests, 'test')}.`,
+    ...skippedSuites.map(({ name, reason }) => `SKIPPED suite ${name}: ${reason}`),
+    ...skippedTests.map(({ name, tests, reason }) => `SKIPPED ${name} (${plural(tests, 'test')}): ${reason}`),
+    ...failures.map((failure) => `\nFAILED ${failure}`),
+    '',
+    `${passed} passed, ${failures.length} failed, ${skippedSuites.length + tests} skipped`,
+  ];
+  process.stdout.write(`${lines.join('\n')}\n`);
+  process.exitCode = failures.length === 0 ? 0 : 1;
+}
+
+function plural(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`;
+}
+
+function listSuites(): void {
+  for (const suite of allSuites) {
+    const args = simulatorSuites.get(suite);
+    const content = args === undefined ? `test/e2e/${suite}/` : `npm run sim -- ${args}`;
+    process.stdout.write(`${suite.padEnd(20)}${(hasPassed(suite) ? 'passed' : '-').padEnd(8)}${content}\n`);
   }
-  const { passed, failures: told }: TestReport = JSON.parse(readFileSync(step.report, 'utf8'));
-  counts.passed += passed;
-  if (status === 0) return;
-  const all = told.length > 0 ? told : [`status ${status}, though no test failed: see above`];
-  counts.failed += all.length;
-  failures.push(...all.map((one) => `${step.name}: ${one}`));
+}
+
+function readArguments() {
+  try {
+    const flag = { type: 'boolean', default: false } as const;
+    const { values, positionals: suites } = parseArgs({
+      allowPositionals: true,
+      options: { full: flag, list: flag, resume: flag },
+    });
+    if (!values.full && (values.list || values.resume || suites.length > 0))
+      throw new Error('npm test takes no arguments');
+    const unknown = suites.find((suite) => !allSuites.includes(suite));
+    if (unknown !== undefined) throw new Error(`unknown suite "${unknown}"; the suites are ${allSuites.join(', ')}`);
+    return { ...values, suites };
+  } catch (error) {
+    process.stderr.write(`${messageOf(error)}\n\n${USAGE}`);
+    return process.exit(2);
+  }
 }

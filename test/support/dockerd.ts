@@ -9,6 +9,7 @@ import { Client } from 'undici';
 import { importBusybox } from './busybox.ts';
 import { untilNoTrace } from './leftovers.ts';
 import type { OwnNetwork } from './network.ts';
+import { skipUnless } from './skip.ts';
 import { halt } from './suspend.ts';
 
 const run = promisify(execFile);
@@ -21,6 +22,8 @@ const PROBE_EVERY_MS = 20;
 /** Debian's dockerd. */
 export const DOCKERD = '/usr/sbin/dockerd';
 export const hasDockerd = existsSync(DOCKERD) && process.getuid?.() === 0;
+/** Options for a test that needs a Docker Engine. */
+export const requiresDockerd = skipUnless(hasDockerd, `requires root and ${DOCKERD}`);
 
 /** A Docker Engine of its own for a test: own network namespace without a way out, own state, own containerd, own cgroups. */
 export interface Dockerd {

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { bundle } from '../../tools/bundle.ts';
+import { skipUnless } from '../support/skip.ts';
 
 /** The system's own, which is an older one on many machines. */
 const SYSTEM_NODE = '/usr/bin/node';
@@ -47,9 +48,8 @@ describe('the bundle', () => {
     expect(stderr).toMatch(/^ruche: needs Node\.js 24 or newer, and \S+ is 22\.1\.0: .*nodejs\.org.*\n$/);
   });
 
-  const isThere = existsSync(SYSTEM_NODE);
-  const left = isThere ? '' : ` (left out: there is no ${SYSTEM_NODE})`;
-  test.runIf(isThere)(`says so on the Node.js of the system, or runs${left}`, async () => {
+  const requiresSystemNode = skipUnless(existsSync(SYSTEM_NODE), `${SYSTEM_NODE} is not installed`);
+  test('says so on the Node.js of the system, or runs', requiresSystemNode, async () => {
     const { stdout, stderr } = await run(SYSTEM_NODE, [file, 'version']);
     expect(stdout + stderr).toMatch(/^ruche( [0-9.]+ |: needs Node\.js 24)/);
     expect(stderr).not.toContain('Error');

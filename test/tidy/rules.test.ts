@@ -106,6 +106,13 @@ describe('files', () => {
     expect(wrong).toEqual([]);
   });
 
+  test('tests are skipped only through skipUnless, which reports the reason', () => {
+    const wrong = [...sourceFiles('src'), ...sourceFiles('test')]
+      .filter((file) => /\.(?:runIf|skipIf)\(/.test(file.text))
+      .map((file) => file.path);
+    expect(wrong).toEqual([]);
+  });
+
   test('imports name files with their ending', () => {
     const wrong = sources.flatMap((file) =>
       file.imports

@@ -6,7 +6,7 @@ import { answerJson, type StubCall, StubEngine } from './testing/stub-engine.ts'
 
 const id = 'c'.repeat(64) as ContainerId;
 /** Long enough for a busy machine to answer, short enough to wait for, ms. */
-const SHORT_MS = 300;
+const SHORT_MS = 1_000;
 const short: Deadlines = {
   queryMs: SHORT_MS,
   // Longer than a query may take: these tests are of an engine that hangs as a whole, not at one container.

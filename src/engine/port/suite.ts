@@ -1,4 +1,5 @@
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, type TestOptions, test } from 'vitest';
+import { skipUnless } from '../../../test/support/skip.ts';
 import { messageOf } from '../../base/index.ts';
 import { type ContainerId, compareTimestamps } from '../../model/index.ts';
 import type { ContainerLogOptions } from './container.ts';
@@ -18,13 +19,13 @@ export function engineSuite(suite: EngineSuite): void {
     refusals(bench);
     stopping(bench);
     events(bench);
-    describe.skipIf(lacks(suite, 'logs'))(titled(suite, 'logs', 'output'), () => logs(bench));
-    test.skipIf(lacks(suite, 'oom'))(titled(suite, 'oom', 'a container that ran out of memory says so'), async () => {
+    describe('output', requires(suite, 'logs'), () => logs(bench));
+    test('a container that ran out of memory says so', requires(suite, 'oom'), async () => {
       const id = await bench.run('eatsMemory');
       const { State } = await bench.ended(id);
       expect(State).toMatchObject({ OOMKilled: true, ExitCode: 137 });
     });
-    describe('health checks', () => healthChecks(bench, !lacks(suite, 'checks')));
+    describe('health checks', () => healthChecks(bench, requires(suite, 'checks')));
     giveUps(bench);
     survival(bench);
   });
@@ -158,8 +159,7 @@ function stopping(bench: Bench): void {
     expect((await bench.inspect(id)).State).toMatchObject({ Running: false, ExitCode: 137 });
   });
 
-  const title = titled(bench.suite, 'ownSignal', 'its own stop signal is the one sent');
-  test.skipIf(lacks(bench.suite, 'ownSignal'))(title, async () => {
+  test('its own stop signal is the one sent', requires(bench.suite, 'ownSignal'), async () => {
     const id = await bench.run('ownSignal');
     await bench.ready(id);
     await bench.engine.stopContainer(id, 20_000, bench.signal());
@@ -325,11 +325,7 @@ const reasons: Readonly<Record<Lack, string>> = {
   checks: 'its containers have no programs that could be checked',
 };
 
-function lacks(suite: EngineSuite, what: Lack): boolean {
-  return suite.lacks?.includes(what) ?? false;
-}
-
-/** A test that is left out says why in its name, where every report shows it. */
-function titled(suite: EngineSuite, what: Lack, title: string): string {
-  return lacks(suite, what) ? `${title} (left out on the ${suite.name} engine: ${reasons[what]})` : title;
+/** Returns options that skip a test on an engine that does not have the feature. */
+function requires(suite: EngineSuite, feature: Lack): TestOptions {
+  return skipUnless(!suite.lacks?.includes(feature), `not supported by the ${suite.name} engine: ${reasons[feature]}`);
 }

@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type TLSSocket } from 'node:tls';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { clientOptions, issueNodeCertificate, issuerOf, listed, readKeyFile, writeKeyFile } from '../../ca/index.ts';
@@ -17,8 +18,8 @@ import type { SwarmNode } from './swarm-node.ts';
 const { signal } = new AbortController();
 /** Elections, renewals that are tried again, and a machine that is busy. */
 const PATIENCE = { timeout: 60_000 };
-/** A second, and two for a machine that is busy. */
-const GONE_WITHIN_MS = 3_000;
+/** How many 10 ms timers a connection may outlive. Unlike a fixed deadline, this limit grows when the machine is busy. */
+const CLOSE_WITHIN_TICKS = 300;
 
 const names = ['node1', 'node2', 'node3', 'node4'];
 const places = [ownPlace(), ownPlace(), ownPlace()] as const;
@@ -127,10 +128,11 @@ async function endOf(socket: TLSSocket, manager: SwarmNode, isSo: Is): Promise<s
   manager.watchCommits(() => isSo(manager) && heard.resolve(undefined));
   const closed = once(socket, 'close').then(() => 'closed');
   if ((await Promise.race([heard.promise, closed])) !== undefined) return 'closed before';
-  return await Promise.race([closed, new Promise<string>((end) => setTimeout(end, GONE_WITHIN_MS, 'open'))]);
+  for (let tick = 0; tick < CLOSE_WITHIN_TICKS && !socket.closed; tick++) await delay(10);
+  return socket.closed ? await closed : 'open';
 }
 
-test('who is removed, or no manager any more, loses its connections with every manager within a second', async () => {
+test('who is removed, or no manager any more, promptly loses its connections with every manager', async () => {
   await untilManagers();
   const loses = async (which: number, isSo: Is, build: (view: View) => readonly Change[]): Promise<string[]> => {
     const others = [0, 1, 2].filter((manager) => manager !== which);

@@ -4,10 +4,13 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { succeed } from '../../support/command.ts';
 import type { Daemon } from '../../support/daemon.ts';
-import { hasDockerd } from '../../support/dockerd.ts';
-import { type Bed, engineKinds, makeBed } from '../../support/engines.ts';
+import { requiresDockerd } from '../../support/dockerd.ts';
+import { type Bed, type EngineKind, makeBed } from '../../support/engines.ts';
 
-describe.each(engineKinds.filter((kind) => kind !== 'docker' || hasDockerd))('docker cp on the %s engine', (kind) => {
+describe('docker cp on the embedded engine', () => testCopy('embedded'));
+describe('docker cp on the docker engine', requiresDockerd, () => testCopy('docker'));
+
+function testCopy(kind: EngineKind): void {
   let bed: Bed;
   let daemon: Daemon;
   let directory: string;
@@ -120,4 +123,4 @@ describe.each(engineKinds.filter((kind) => kind !== 'docker' || hasDockerd))('do
     await inside('fixed', 'mkdir /free/tree /free/tree/a');
     expect(await fails('cp', at('tree'), 'fixed:/free')).toContain('cannot overwrite directory');
   });
-});
+}

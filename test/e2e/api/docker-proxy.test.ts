@@ -10,12 +10,12 @@ import { Router } from '../../../src/api/http/router.ts';
 import { createHttpServer } from '../../../src/api/http/server.ts';
 import { createDockerPassage } from '../../../src/api/proxy/index.ts';
 import { EngineConnection, parseEngineAddress } from '../../../src/engine/docker/index.ts';
-import { type Dockerd, hasDockerd, startDockerd } from '../../support/dockerd.ts';
+import { type Dockerd, requiresDockerd, startDockerd } from '../../support/dockerd.ts';
 
 const run = promisify(execFile);
 
 /** CLI 28 speaks API 1.50, dockerd 20.10 speaks 1.41: all that the CLI does must cross. */
-describe.runIf(hasDockerd)('the docker CLI in front of an older engine', () => {
+describe('the docker CLI in front of an older engine', requiresDockerd, () => {
   let dockerd: Dockerd;
   let connection: EngineConnection;
   let server: Server;

@@ -7,11 +7,10 @@ import { knownNetworks, namespaceOf } from '../../../src/network/plan/build-desi
 import { type Item, keyOf, textOf } from '../../../src/network/plan/items.ts';
 import { ruleLines, tableOf } from '../../../src/network/plan/rules.ts';
 import { succeed } from '../../support/command.ts';
-import { isFullSize } from '../../support/long.ts';
 import { nodeIdOf, RandomNetworks } from '../../support/random-networks.ts';
 
 /** `CHANGES=500 SEED=7` plays as many, from that seed. */
-const CHANGES = Number(process.env.CHANGES ?? (isFullSize ? 500 : 40));
+const CHANGES = Number(process.env.CHANGES ?? 500);
 const SEED = Number(process.env.SEED ?? Date.now() % 100_000);
 /** Between two looks at all hosts, which take longer than a change. */
 const CHANGES_PER_LOOK = 20;

@@ -1,4 +1,3 @@
-// @module-tag long
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, onTestFailed, test, vi } from 'vitest';
 import { SeededRandom } from '../../../src/base/index.ts';

@@ -9,7 +9,6 @@ import { apiCall, apiCallOk } from '../../support/api-call.ts';
 import { importBusybox } from '../../support/busybox.ts';
 import { succeed, until } from '../../support/command.ts';
 import { lab, labOk } from '../../support/lab.ts';
-import { LONG } from '../../support/long.ts';
 import { bundleLaterVersion, LATER_VERSION } from '../../support/next-version.ts';
 
 const name = `managers-${process.pid}`;
@@ -146,74 +145,68 @@ function writeOn(): () => Promise<readonly string[]> {
   };
 }
 
-const long = { tags: [LONG.name], timeout: 120_000 };
+test('it is upgraded host by host: tasks run on, writes stay, and once all have the new version nobody goes back', {
+  timeout: 120_000,
+}, async () => {
+  const runningOn = async (host: string) => {
+    const containers = (await apiCallOk(socketOf(host), 'GET', '/containers/json')) as { readonly Id: string }[];
+    return containers.map(({ Id }) => Id).join();
+  };
+  const running = () => Promise.all(hosts.map(runningOn));
+  await until('tasks run on all hosts', async () => (await running()).every(Boolean));
+  await bundleLaterVersion(join(directory, 'ruche.mjs'));
+  const before = await running();
 
-test(
-  'it is upgraded host by host: tasks run on, writes stay, and once all have the new version nobody goes back',
-  long,
-  async () => {
-    const runningOn = async (host: string) => {
-      const containers = (await apiCallOk(socketOf(host), 'GET', '/containers/json')) as { readonly Id: string }[];
-      return containers.map(({ Id }) => Id).join();
-    };
-    const running = () => Promise.all(hosts.map(runningOn));
-    await until('tasks run on all hosts', async () => (await running()).every(Boolean));
-    await bundleLaterVersion(join(directory, 'ruche.mjs'));
-    const before = await running();
+  const stopWriting = writeOn();
+  await laterLab('restart');
+  const acknowledged = await stopWriting();
+  expect(acknowledged.length).toBeGreaterThan(10);
+  const services = (await apiCallOk(socketOf('node3'), 'GET', '/services')) as Service[];
+  expect(services.map(({ Spec }) => Spec.Name)).toEqual(expect.arrayContaining([...acknowledged]));
+  expect(await running()).toEqual(before);
+  const versions = ((await apiCallOk(socketOf('node1'), 'GET', '/nodes')) as Node[]).map(
+    ({ Description }) => Description?.Engine?.EngineVersion,
+  );
+  expect(versions).toEqual(hosts.map(() => LATER_VERSION));
 
-    const stopWriting = writeOn();
-    await laterLab('restart');
-    const acknowledged = await stopWriting();
-    expect(acknowledged.length).toBeGreaterThan(10);
-    const services = (await apiCallOk(socketOf('node3'), 'GET', '/services')) as Service[];
-    expect(services.map(({ Spec }) => Spec.Name)).toEqual(expect.arrayContaining([...acknowledged]));
-    expect(await running()).toEqual(before);
-    const versions = ((await apiCallOk(socketOf('node1'), 'GET', '/nodes')) as Node[]).map(
-      ({ Description }) => Description?.Engine?.EngineVersion,
-    );
-    expect(versions).toEqual(hosts.map(() => LATER_VERSION));
+  const { log } = pathsOf(found, { name: 'node2' });
+  const raised = 'feature level of the swarm raised';
+  await until('the feature level rises', async () => (await readFile(log, 'utf8')).includes(raised));
+  const back = await lab(['restart', '--lab', name, 'node2']);
+  expect(back.stderr).toContain('this swarm works with feature level 2');
+  expect(back.stderr).toContain(`install Ruche ${LATER_VERSION} or a later one`);
+  const { state } = pathsOf(found, { name: 'node2' });
+  const files = () => succeed('find', [state, '-xdev', '-type', 'f', '-printf', '%p %s %T@\\n']);
+  const untouched = await files();
+  expect((await lab(['start', '--lab', name, 'node2'])).stderr).toContain('this swarm works with feature level 2');
+  expect(await files()).toBe(untouched);
+  await laterLab('start', 'node2');
+  expect(await runningOn('node2')).toBe(before[1]);
+});
 
-    const { log } = pathsOf(found, { name: 'node2' });
-    const raised = 'feature level of the swarm raised';
-    await until('the feature level rises', async () => (await readFile(log, 'utf8')).includes(raised));
-    const back = await lab(['restart', '--lab', name, 'node2']);
-    expect(back.stderr).toContain('this swarm works with feature level 2');
-    expect(back.stderr).toContain(`install Ruche ${LATER_VERSION} or a later one`);
-    const { state } = pathsOf(found, { name: 'node2' });
-    const files = () => succeed('find', [state, '-xdev', '-type', 'f', '-printf', '%p %s %T@\\n']);
-    const untouched = await files();
-    expect((await lab(['start', '--lab', name, 'node2'])).stderr).toContain('this swarm works with feature level 2');
-    expect(await files()).toBe(untouched);
-    await laterLab('start', 'node2');
-    expect(await runningOn('node2')).toBe(before[1]);
-  },
-);
+test('a swarm that lost two of its three managers goes on from the last one, and its services with it', {
+  timeout: 120_000,
+}, async () => {
+  await untilManagers('node3', (status) => status('node1') !== 'Unreachable' && status('node2') !== 'Unreachable');
+  const running = ['ps', '-q', '--filter', 'label=com.docker.swarm.service.name=web'];
+  const container = await docker('node4', ...running);
+  for (const host of ['node1', 'node2']) await labOk(['kill', '--lab', name, host]);
+  const address = await docker('node3', 'info', '--format', '{{.Swarm.NodeAddr}}');
+  await docker('node3', 'swarm', 'init', '--force-new-cluster', '--advertise-addr', address);
 
-test(
-  'a swarm that lost two of its three managers goes on from the last one, and its services with it',
-  long,
-  async () => {
-    await untilManagers('node3', (status) => status('node1') !== 'Unreachable' && status('node2') !== 'Unreachable');
-    const running = ['ps', '-q', '--filter', 'label=com.docker.swarm.service.name=web'];
-    const container = await docker('node4', ...running);
-    for (const host of ['node1', 'node2']) await labOk(['kill', '--lab', name, host]);
-    const address = await docker('node3', 'info', '--format', '{{.Swarm.NodeAddr}}');
-    await docker('node3', 'swarm', 'init', '--force-new-cluster', '--advertise-addr', address);
+  await until('the lost managers are down, the worker is back', async () => {
+    const rows = await nodes('node3');
+    const shown = rows.map(({ Hostname, Status, ManagerStatus }) => `${Hostname} ${Status} ${ManagerStatus}`.trim());
+    return shown.sort().join() === 'node1 Down,node2 Down,node3 Ready Leader,node4 Ready';
+  });
+  expect(await docker('node4', ...running)).toBe(container);
+  await docker('node3', 'node', 'rm', 'node1');
+  await docker('node3', 'service', 'update', '-q', '--detach', '--label-add', 'after=loss', 'web');
 
-    await until('the lost managers are down, the worker is back', async () => {
-      const rows = await nodes('node3');
-      const shown = rows.map(({ Hostname, Status, ManagerStatus }) => `${Hostname} ${Status} ${ManagerStatus}`.trim());
-      return shown.sort().join() === 'node1 Down,node2 Down,node3 Ready Leader,node4 Ready';
-    });
-    expect(await docker('node4', ...running)).toBe(container);
-    await docker('node3', 'node', 'rm', 'node1');
-    await docker('node3', 'service', 'update', '-q', '--detach', '--label-add', 'after=loss', 'web');
-
-    // One that comes back finds a swarm of which it is a worker.
-    await laterLab('start', 'node2');
-    await until('it is a worker', async () => {
-      const row = (await nodes('node3')).find(({ Hostname }) => Hostname === 'node2');
-      return row?.Status === 'Ready' && row.ManagerStatus === '';
-    });
-  },
-);
+  // One that comes back finds a swarm of which it is a worker.
+  await laterLab('start', 'node2');
+  await until('it is a worker', async () => {
+    const row = (await nodes('node3')).find(({ Hostname }) => Hostname === 'node2');
+    return row?.Status === 'Ready' && row.ManagerStatus === '';
+  });
+});

@@ -3,7 +3,6 @@ import { describe, expect, test } from 'vitest';
 import { run } from '../../support/command.ts';
 import type { Daemon } from '../../support/daemon.ts';
 import { type EngineKind, makeBed } from '../../support/engines.ts';
-import { LONG } from '../../support/long.ts';
 import { OwnNetwork } from '../../support/network.ts';
 
 /** How long the walk lets a service converge; a monitor period and a restart fit in twice. */
@@ -68,5 +67,5 @@ async function walkOn(engine: EngineKind): Promise<void> {
 // Most of it is waiting for services to converge and roll-outs to end, so that both engines wait at once.
 describe.concurrent('the docker CLI walks through swarm mode', { timeout: WALK_TIMEOUT_MS + 60_000 }, () => {
   test('on the embedded engine', () => walkOn('embedded'));
-  test('on the docker engine', { tags: [LONG.name] }, () => walkOn('docker'));
+  test('on the docker engine', () => walkOn('docker'));
 });

@@ -1,4 +1,3 @@
-// @module-tag long
 import { existsSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { addressOf, findLab, type Lab, pathsOf } from '../../../src/lab/index.ts';

@@ -5,12 +5,11 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { addressOf, findLab, type Lab, pathsOf } from '../../../src/lab/index.ts';
 import { succeed, until } from '../../support/command.ts';
 import { labOk } from '../../support/lab.ts';
-import { isFullSize } from '../../support/long.ts';
 
-/** The talks' first demo, by the commands of its README, on three hosts, or on the eight of `npm start`. */
+/** Runs the commands in this README on a lab of eight hosts, the size that `npm start` creates. */
 const README = 'examples/slip-poule/README.md';
 const name = `e2e-slip-${process.pid}`;
-const size = ['--lab', name, '--managers', isFullSize ? '3' : '1', '--workers', isFullSize ? '5' : '2'];
+const size = ['--lab', name, '--managers', '3', '--workers', '5'];
 
 let lab: Lab;
 let tools: string;
@@ -70,11 +69,22 @@ test('services of packed images find each other, and the page is on every host',
   for (const { name: host } of lab.hosts) expect(names(await seen(host)).size).toBe(1);
 });
 
-test('three of them answer three times as much', async () => {
-  const before = answersIn(await seen()).length;
+test('three replicas serve about three times as many requests as one', async () => {
+  // A replica handles one request at a time in 100 ms, so it serves at most 20 requests in the 2 s that `seen` covers.
+  // The baseline must come from a window in which the single replica was saturated.
+  const baseline = await until('one replica is saturated', async () => {
+    const ticks = await seen();
+    const { length } = answersIn(ticks);
+    return names(ticks).size === 1 && length >= 16 && length <= 20 && length;
+  });
   await follow('More of them answer more');
   await untilAnswering(3);
-  await until('there are more answers', async () => answersIn(await seen()).length > 2 * before);
+  await until('the throughput has tripled, with a fair share for each replica', async () => {
+    const responses = answersIn(await seen());
+    const shares = [...Map.groupBy(responses, ([who]) => who).values()].map(({ length }) => length);
+    const isBalanced = shares.length === 3 && shares.every((count) => count >= 0.75 * baseline);
+    return isBalanced && responses.length >= 2.7 * baseline;
+  });
 });
 
 test('one that dies is replaced', async () => {

@@ -1,4 +1,3 @@
-// @module-tag long
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { importImages } from '../../support/busybox.ts';
 import { Cluster } from '../../support/cluster.ts';

@@ -1,4 +1,3 @@
-// @module-tag long
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { type AddressInfo, connect, createServer } from 'node:net';
@@ -10,7 +9,7 @@ import { addressOf } from '../../../src/lab/index.ts';
 import { keyOf, portOf } from '../../../src/lab/plan/names.ts';
 import { importImages } from '../../support/busybox.ts';
 import { run, succeed, until } from '../../support/command.ts';
-import { hasDockerd } from '../../support/dockerd.ts';
+import { requiresDockerd } from '../../support/dockerd.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { startNetworkPlugin } from '../../support/network-plugin.ts';
 import { tapWire } from '../../support/packet-capture.ts';
@@ -23,7 +22,7 @@ const SERVE = `trap "exit 0" TERM; echo Hostname: $HOSTNAME > /tmp/index.html; h
 const [WHOAMI, CURL] = ['localhost/whoami', 'localhost/curl'];
 const WAIT_MS = 90_000;
 
-describe.runIf(hasDockerd)('the talks’ networks on 3 managers and 5 workers', { timeout: 300_000 }, () => {
+describe('the talks’ networks on 3 managers and 5 workers', { ...requiresDockerd, timeout: 300_000 }, () => {
   let swarm: LabSwarm;
   beforeAll(async () => {
     swarm = await LabSwarm.up(`talks-g-${process.pid}`, { managers: 3, workers: 5 });

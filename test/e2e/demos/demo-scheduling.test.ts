@@ -1,4 +1,3 @@
-// @module-tag long
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { Cluster } from '../../support/cluster.ts';
 import { run } from '../../support/command.ts';

@@ -1,4 +1,3 @@
-// @module-tag long
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { importImages } from '../../support/busybox.ts';

@@ -6,14 +6,14 @@ import { engineSuite } from '../../../src/engine/port/suite.ts';
 import { apiCallOk } from '../../support/api-call.ts';
 import { importImages } from '../../support/busybox.ts';
 import { run, succeed } from '../../support/command.ts';
-import { type Dockerd, hasDockerd, startDockerd } from '../../support/dockerd.ts';
+import { type Dockerd, requiresDockerd, startDockerd } from '../../support/dockerd.ts';
 
 const open = (dockerd: Dockerd, deadlines = {}) => {
   const connection = new EngineConnection(parseEngineAddress(`unix://${dockerd.socket}`));
   return DockerEngine.connect(connection, AbortSignal.timeout(20_000), deadlines);
 };
 
-describe.runIf(hasDockerd)('on Debian 20.10', () => {
+describe('on Debian 20.10', requiresDockerd, () => {
   engineSuite({
     name: 'docker',
     image: 'busybox:latest',
@@ -24,7 +24,7 @@ describe.runIf(hasDockerd)('on Debian 20.10', () => {
   });
 });
 
-describe.runIf(hasDockerd)('a Docker Engine, also one that fails', () => {
+describe('a Docker Engine, also one that fails', requiresDockerd, () => {
   let dockerd: Dockerd;
   const signal = () => AbortSignal.timeout(30_000);
   beforeAll(async () => {

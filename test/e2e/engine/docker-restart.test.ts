@@ -4,15 +4,14 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ownerOf } from '../../../src/node/runtime/embedded/embedded.ts';
 import { Cluster } from '../../support/cluster.ts';
 import { run, succeed, until } from '../../support/command.ts';
-import { hasDockerd } from '../../support/dockerd.ts';
-import { LONG } from '../../support/long.ts';
+import { requiresDockerd } from '../../support/dockerd.ts';
 import { untilRunning } from '../../support/services.ts';
 
 const NAMESPACES = '/run/netns';
 /** Each takes a process of its own: together far longer than a daemon needs to take networks away. */
 const ROUNDS = 50;
 
-describe.runIf(hasDockerd)('a manager on a Docker Engine that starts again', { tags: [LONG.name] }, () => {
+describe('a manager on a Docker Engine that starts again', requiresDockerd, () => {
   let cluster: Cluster;
   const docker = (...args: string[]) => cluster.docker(...args);
   const ask = async (port: string) =>

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { until } from '../../support/command.ts';
 import type { Daemon } from '../../support/daemon.ts';
-import { type Dockerd, hasDockerd } from '../../support/dockerd.ts';
+import { type Dockerd, requiresDockerd } from '../../support/dockerd.ts';
 import { type Bed, makeBed, untilStopped } from '../../support/engines.ts';
 import { untilRunning } from '../../support/services.ts';
 
@@ -12,7 +12,7 @@ const OWN_ANSWER_WITHIN_MS = 1_000;
 /** What is shown of the engine waits two seconds for it; the rest is for a machine that is busy, ms. */
 const INFO_WITHIN_MS = 4_000;
 
-describe.runIf(hasDockerd)('an engine that goes away', () => {
+describe('an engine that goes away', requiresDockerd, () => {
   let bed: Bed;
   let daemon: Daemon;
   let dockerd: Dockerd;

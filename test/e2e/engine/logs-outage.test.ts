@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { importBusybox } from '../../support/busybox.ts';
 import { run } from '../../support/command.ts';
 import { Daemon } from '../../support/daemon.ts';
-import { hasDockerd } from '../../support/dockerd.ts';
+import { requiresDockerd } from '../../support/dockerd.ts';
 import { type Bed, makeBed, untilStopped } from '../../support/engines.ts';
 import { untilRunning } from '../../support/services.ts';
 
@@ -13,7 +13,7 @@ const TOLD_WITHIN_MS = 20_000;
 /** The others wait for a second at most; the rest is for a machine that is busy, ms. */
 const SHOWN_WITHIN_MS = 5_000;
 
-describe.runIf(hasDockerd)('a service on two nodes, of which the engine of one hangs', () => {
+describe('a service on two nodes, of which the engine of one hangs', requiresDockerd, () => {
   let bed: Bed;
   let other: Daemon;
   beforeAll(async () => {

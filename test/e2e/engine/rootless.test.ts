@@ -2,14 +2,14 @@ import { chown } from 'node:fs/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { run, until } from '../../support/command.ts';
 import { Daemon } from '../../support/daemon.ts';
-import { type Dockerd, hasDockerd, startDockerd } from '../../support/dockerd.ts';
+import { type Dockerd, requiresDockerd, startDockerd } from '../../support/dockerd.ts';
 import { OwnNetwork } from '../../support/network.ts';
 import { untilRunning } from '../../support/services.ts';
 
 /** Debian's `nobody` and `nogroup`. */
 const NOBODY = 65_534;
 
-describe.runIf(hasDockerd)('daemons without root, on a Docker Engine that their user may use', () => {
+describe('daemons without root, on a Docker Engine that their user may use', requiresDockerd, () => {
   let networks: readonly OwnNetwork[] = [];
   let dockerd: Dockerd;
   const daemons: Daemon[] = [];

@@ -3,8 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { Cluster } from '../../support/cluster.ts';
 import { run, until } from '../../support/command.ts';
-import { hasDockerd } from '../../support/dockerd.ts';
-import { LONG } from '../../support/long.ts';
+import { requiresDockerd } from '../../support/dockerd.ts';
 import { startNetworkPlugin } from '../../support/network-plugin.ts';
 import { tapWire } from '../../support/packet-capture.ts';
 import { untilRunning } from '../../support/services.ts';
@@ -14,7 +13,7 @@ const WEB = `trap 'exit 0' TERM; nc -ll -p 80 -e sh -c 'echo $HOSTNAME; netstat 
 /** What a program finds that does not wait. */
 const EAGER = `ip -o -4 address show eth0; nc -w 5 web 80; trap 'exit 0' TERM; sleep 9999 & wait`;
 
-describe.runIf(hasDockerd)('networks of the swarm on a Docker Engine, beside a node without one', () => {
+describe('networks of the swarm on a Docker Engine, beside a node without one', requiresDockerd, () => {
   let cluster: Cluster;
   beforeAll(async () => {
     cluster = await Cluster.start({ workers: 1, isWired: true, hasDockerNode: true });
@@ -201,9 +200,7 @@ describe.runIf(hasDockerd)('networks of the swarm on a Docker Engine, beside a n
     expect(here).toMatch(/^inner\.1\.\w+ open-endpoint$/);
   });
 
-  test('what a container started by hand says in an encrypted network is not read on the wire', {
-    tags: [LONG.name],
-  }, async () => {
+  test('what a container started by hand says in an encrypted network is not read on the wire', async () => {
     await docker('network', 'create', '-d', 'overlay', '--attachable', '--opt', 'encrypted', 'secure');
     await docker('network', 'create', '-d', 'overlay', '--attachable', 'insecure');
     const echo = `trap 'exit 0' TERM; nc -ll -p 80 -e head -n 1 & wait`;
@@ -263,7 +260,6 @@ describe.runIf(hasDockerd)('networks of the swarm on a Docker Engine, beside a n
   });
 
   test('a task is on a network of a plugin that one engine has, which gets its options', {
-    tags: [LONG.name],
     timeout: 120_000,
   }, async () => {
     const node = cluster.node('node2');

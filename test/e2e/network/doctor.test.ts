@@ -3,7 +3,6 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { examineRuleKinds, type Finding } from '../../../src/diagnostics/index.ts';
 import type { NetworkId } from '../../../src/model/index.ts';
 import type { PublishedPort } from '../../../src/network/index.ts';
-import { LONG } from '../../support/long.ts';
 import { plannedNetwork, plannedNetworks, taskAddresses } from '../../support/planned-network.ts';
 import { HOSTS, nodeAddress, PlannedNodes } from '../../support/planned-nodes.ts';
 
@@ -92,7 +91,7 @@ test.each([
 test.each([
   ['echoes alone are forwarded, as ufw lets them', 'forward', 'ip protocol tcp drop'],
   ['answers of the name server may not leave', 'output', 'udp sport 53 drop'],
-])('%s: it names the rule, and what it says mends it', { tags: [LONG.name] }, async (_what, chain, rule) => {
+])('%s: it names the rule, and what it says mends it', async (_what, chain, rule) => {
   await nodes.in(near, [
     'nft',
     `add table ip picky; add chain ip picky ${chain} ${hook(chain)}; add rule ip picky ${chain} ${rule}`,

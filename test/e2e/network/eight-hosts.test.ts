@@ -1,4 +1,3 @@
-// @module-tag long
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect } from 'node:net';

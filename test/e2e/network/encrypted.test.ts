@@ -7,7 +7,6 @@ import type { NetworkId } from '../../../src/model/index.ts';
 import { type KnownNetworks, sandboxOf, tunnelAddress } from '../../../src/network/index.ts';
 import { succeed, until } from '../../support/command.ts';
 import { expectAsPlanned } from '../../support/kernel-assertions.ts';
-import { LONG } from '../../support/long.ts';
 import { tapWire } from '../../support/packet-capture.ts';
 import { plannedNetwork, plannedNetworks } from '../../support/planned-network.ts';
 import { HOSTS, nodeAddress, PlannedNodes } from '../../support/planned-nodes.ts';
@@ -140,9 +139,7 @@ test('without its tunnel a node says nothing, and it is made again', async () =>
   expect(await heard('task1')).not.toContain('task3');
 });
 
-test('what a stray hand does to the peers and the port of a tunnel is mended by itself', {
-  tags: [LONG.name],
-}, async () => {
+test('what a stray hand does to the peers and the port of a tunnel is mended by itself', async () => {
   const tunnels = `${nodes.owner(1)}-net-tunnels`;
   const [device] = /ruche\.\w+/.exec(await succeed('ip', ['-n', tunnels, '-o', 'link'])) ?? [];
   const [member, stranger] = [keys.get(2)?.[0]?.publicKey, (await newKey(9, 0)).publicKey];

@@ -2,14 +2,13 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { importImages } from '../../support/busybox.ts';
 import { until } from '../../support/command.ts';
 import { type Bed, type EngineKind, makeBed } from '../../support/engines.ts';
-import { LONG } from '../../support/long.ts';
 import { OwnNetwork } from '../../support/network.ts';
 import { untilRunning } from '../../support/services.ts';
 
 const RUN = 'CMD ["sh", "-c", "trap \\"exit 0\\" TERM; sleep 9999 & wait"]';
 
 describe('networks and ports of services on the embedded engine', () => testNetworks('embedded'));
-describe('networks and ports of services on the docker engine', { tags: [LONG.name] }, () => testNetworks('docker'));
+describe('networks and ports of services on the docker engine', () => testNetworks('docker'));
 
 function testNetworks(engine: EngineKind): void {
   let bed: Bed;

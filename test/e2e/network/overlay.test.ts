@@ -8,7 +8,6 @@ import { type KnownNetworks, type KnownService, NAME_SERVER, sandboxOf } from '.
 import { uplinkOf } from '../../../src/network/plan/names.ts';
 import { succeed, until } from '../../support/command.ts';
 import { expectAsPlanned } from '../../support/kernel-assertions.ts';
-import { LONG } from '../../support/long.ts';
 import { at, plannedNetwork, plannedNetworks, taskAddresses } from '../../support/planned-network.ts';
 import { HOSTS, nodeAddress, OUTSIDER, PlannedNodes } from '../../support/planned-nodes.ts';
 
@@ -210,9 +209,7 @@ test('what a stray hand breaks is mended by itself', async () => {
   await stop();
 });
 
-test('so are the switches that it turns, also of links and sandboxes that were made anew', {
-  tags: [LONG.name],
-}, async () => {
+test('so are the switches that it turns, also of links and sandboxes that were made anew', async () => {
   const demo = sandboxOf(nodes.owner(1), DEMO);
   const localnet = `sysctl -q net/ipv4/conf/${uplinkOf(DEMO)}/route_localnet=0`;
   const redirects = 'sysctl -q net.ipv4.conf.all.send_redirects=1';

@@ -1,4 +1,3 @@
-// @module-tag long
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ALONE_SUBNET } from '../../../src/network/plan/default-bridge.ts';
 import { ownerOf } from '../../../src/node/runtime/embedded/embedded.ts';

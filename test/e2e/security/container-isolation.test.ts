@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { EmbeddedEngine } from '../../../src/engine/embedded/index.ts';
-import { hasDockerd, startDockerd } from '../../support/dockerd.ts';
+import { requiresDockerd, startDockerd } from '../../support/dockerd.ts';
 import { type EngineBed, makeEngineBed, runShell } from '../../support/embedded.ts';
 
 const run = promisify(execFile);
@@ -99,7 +99,7 @@ function plain(text: string): string[] {
     .filter((line) => line !== '');
 }
 
-describe.skipIf(!hasDockerd)("side by side with dockerd's", () => {
+describe("side by side with dockerd's", requiresDockerd, () => {
   let dockerd: Awaited<ReturnType<typeof startDockerd>>;
   beforeAll(async () => {
     dockerd = await startDockerd('secu');

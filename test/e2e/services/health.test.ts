@@ -2,7 +2,6 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { importImages } from '../../support/busybox.ts';
 import { until } from '../../support/command.ts';
 import { type Bed, type EngineKind, makeBed } from '../../support/engines.ts';
-import { LONG } from '../../support/long.ts';
 import { untilRunning } from '../../support/services.ts';
 
 /** Runs until SIGTERM, which ends it as one without a handler. Healthy while `/tmp/ok` is there. */
@@ -11,7 +10,7 @@ const CHECK = 'HEALTHCHECK --interval=200ms --timeout=10s --retries=2 CMD test -
 const UNHEALTHY_TEXT = 'task: non-zero exit (143): dockerexec: unhealthy container';
 
 describe('health of services on the embedded engine', () => testHealth('embedded'));
-describe('health of services on the docker engine', { tags: [LONG.name] }, () => testHealth('docker'));
+describe('health of services on the docker engine', () => testHealth('docker'));
 
 function testHealth(engine: EngineKind): void {
   let bed: Bed;

@@ -1,10 +1,12 @@
-import { expect, test } from 'vitest';
+import { expect, type TestOptions, test } from 'vitest';
 import type { Bench } from './bench.ts';
 
 const MINUTE_NS = 60_000_000_000;
 
-/** Health checks as every engine does them. `isReal`: its checks are programs that run in the container. */
-export function healthChecks(bench: Bench, isReal: boolean): void {
+/** Health checks as every engine does them. `realChecks` skips the tests that need a check to run as a process in the container. */
+export function healthChecks(bench: Bench, realChecks: TestOptions): void {
+  const isReal = realChecks.skip !== true;
+
   test('a container without a check has no health', async () => {
     const id = await bench.run('serves');
     expect((await bench.inspect(id)).State.Health?.Status ?? 'none').toBe('none');
@@ -38,9 +40,7 @@ export function healthChecks(bench: Bench, isReal: boolean): void {
     expect((await bench.inspect(id)).State.Health?.Status ?? 'none').toBe('none');
   });
 
-  const title = (text: string) => (isReal ? text : `${text} (left out: this engine runs no checks)`);
-
-  test.skipIf(!isReal)(title('a check that takes too long has failed'), async () => {
+  test('a check that takes too long has failed', realChecks, async () => {
     const id = await bench.run('hangsInCheck');
     const { State } = await bench.health(id, 'unhealthy');
     expect(State.Health?.Log?.at(-1)).toMatchObject({
@@ -49,7 +49,7 @@ export function healthChecks(bench: Bench, isReal: boolean): void {
     });
   });
 
-  test.skipIf(!isReal)(title('failures in the start period do not count'), async () => {
+  test('failures in the start period do not count', realChecks, async () => {
     const check = { Retries: 1, StartPeriod: MINUTE_NS };
     const id = await bench.run('becomesHealthy', { create: { Healthcheck: check } });
     await bench.health(id, 'healthy');

@@ -8,8 +8,8 @@ const lists = {
   'control group': 'find /sys/fs/cgroup -maxdepth 2 -type d',
 };
 
-/** What this machine's kernel holds under a name of ours, each in a few words. Needs root. */
-export function oursInKernel(): ReadonlySet<string> {
+/** Lists the kernel objects whose names mark them as created by Ruche, as `KIND NAME`. Requires root. */
+export function kernelObjects(): ReadonlySet<string> {
   return new Set(
     Object.entries(lists).flatMap(([kind, command]) => {
       const [program = '', ...args] = command.split(' ');
