@@ -69,6 +69,7 @@ export { decodeJson } from './json/decode.ts';
 export { encodeJson } from './json/encode.ts';
 export type { Integer } from './json/schema.ts';
 export { type Json, type JsonSource, parseJson } from './json/syntax.ts';
+export { findViolation } from './json/validate.ts';
 export type { IndexKeys, Kind } from './kind.ts';
 export { type IndexName, type KindName, type KindObjects, kindNames, kinds, nameOf, present } from './kinds.ts';
 export type { InternalMeta, Meta, ObjectVersion, Timestamp } from './meta.ts';

@@ -6,7 +6,6 @@
  */
 
 export { rpcError } from './errors.ts';
-export { isSameAssignment } from './protocol/assignment.ts';
 export {
   type AttachableNetwork,
   type ContainerOfAttachment,
@@ -30,7 +29,6 @@ export {
   taskLogs,
 } from './protocol/cluster-methods.ts';
 export { type Codec, nothing, opaque, packed } from './protocol/codec.ts';
-export type { LogOptions, LogRecord } from './protocol/logs.ts';
 export {
   decodeAgentMessage,
   decodeManagerMessage,
@@ -45,10 +43,13 @@ export type {
   Assignments,
   ClusterLevel,
   Fence,
+  LogOptions,
+  LogRecord,
   ManagerMessage,
   RemoteManager,
   Trust,
 } from './protocol/messages.ts';
+export { isSameAssignment } from './protocol/messages.ts';
 export type { Caller, CallMethod, From, Method, StreamMethod } from './protocol/method.ts';
 export {
   MAX_QUEUED_MESSAGES,

@@ -1,3 +1,4 @@
+import type { Static, TSchema } from 'typebox';
 import { rpcError } from '../errors.ts';
 import { type Codec, nothing, packed } from './codec.ts';
 import {
@@ -8,9 +9,9 @@ import {
   MAX_DESCRIPTION_BYTES,
   MAX_MESSAGE_BYTES,
 } from './message-codec.ts';
-import type { AgentMessage, ManagerMessage } from './messages.ts';
-import type { StreamMethod } from './method.ts';
-import { filledText, object } from './shape.ts';
+import { agentMessageSchemas, managerMessageSchemas } from './messages.ts';
+import { streamMethod } from './method.ts';
+import { nonEmpty, object } from './schema.ts';
 
 /** What travels on a stream that stands for a connection: its messages, and at the end why it was closed. */
 export type Said<Message extends object> = Message | { readonly closed: string };
@@ -21,11 +22,14 @@ const CLOSED = 0;
 const MAX_REASON_CHARACTERS = 1_000;
 
 function said<Message extends { readonly kind: string }>(
+  schemas: Readonly<Record<Message['kind'], TSchema>>,
   encode: (message: Message) => Uint8Array,
   decode: (bytes: Uint8Array) => Message,
   kinds?: readonly Message['kind'][],
 ): Codec<Said<Message>> {
+  const allowed = Object.entries<TSchema>(schemas).filter(([kind]) => kinds?.includes(kind) ?? true);
   return {
+    schema: { description: 'a message, selected by its kind field', 'x-kinds': Object.fromEntries(allowed) },
     encode: (value) =>
       'closed' in value
         ? Buffer.concat([Uint8Array.of(CLOSED), Buffer.from(value.closed.slice(0, MAX_REASON_CHARACTERS))])
@@ -43,49 +47,50 @@ function said<Message extends { readonly kind: string }>(
 /**
  * Questions of a machine that wants to be a node. Nodes may ask too: one that was removed joins again with the certificate that it has.
  */
-export const agentJoin: StreamMethod<undefined, Said<AgentMessage>, Said<ManagerMessage>> = {
-  kind: 'stream',
+export const agentJoin = streamMethod({
   name: 'agent.join',
   callers: ['stranger', 'expired', 'removed', 'worker', 'manager'],
   lane: 'control',
   mostOpen: 1,
   request: nothing,
-  up: said(encodeAgentMessage, decodeAgentMessage, ['askTrust', 'join']),
-  down: said(encodeManagerMessage, decodeManagerMessage, ['trust', 'joined', 'joinRefused', 'sessionEnded']),
+  up: said(agentMessageSchemas, encodeAgentMessage, decodeAgentMessage, ['askTrust', 'join']),
+  down: said(managerMessageSchemas, encodeManagerMessage, decodeManagerMessage, [
+    'trust',
+    'joined',
+    'joinRefused',
+    'sessionEnded',
+  ]),
   limits: { windowBytes: 64 * 1024, messageBytes: MAX_DESCRIPTION_BYTES, queueBytes: 2 * MAX_DESCRIPTION_BYTES },
-};
+});
 
-/** Ties the streams of one session together; drawn by the agent. */
-export interface SessionLink {
-  readonly link: string;
-}
-const sessionLink = packed<SessionLink>(object({ link: filledText }));
+const linkSchema = object({ link: nonEmpty });
+/** A random ID, chosen by the agent, that associates the streams of one session. */
+export type SessionLink = Static<typeof linkSchema>;
+const sessionLink = packed(linkSchema);
 
 /** Sessions of nodes. One that was removed learns that here, from the first answer. */
-export const agentSession: StreamMethod<SessionLink, Said<AgentMessage>, Said<ManagerMessage>> = {
-  kind: 'stream',
+export const agentSession = streamMethod({
   name: 'agent.session',
   callers: ['worker', 'manager', 'removed'],
   lane: 'control',
   // A session, and the one that takes its place.
   mostOpen: 2,
   request: sessionLink,
-  up: said(encodeAgentMessage, decodeAgentMessage),
-  down: said(encodeManagerMessage, decodeManagerMessage),
+  up: said(agentMessageSchemas, encodeAgentMessage, decodeAgentMessage),
+  down: said(managerMessageSchemas, encodeManagerMessage, decodeManagerMessage),
   // What waits for a slow agent is eight of the largest messages: a full set of assignments.
   limits: { windowBytes: 256 * 1024, messageBytes: MAX_MESSAGE_BYTES, queueBytes: 8 * MAX_MESSAGE_BYTES },
-};
+});
 
 /** Output of tasks, beside the session that asked for it. */
-export const agentOutput: StreamMethod<SessionLink, Said<AgentMessage>, undefined> = {
-  kind: 'stream',
+export const agentOutput = streamMethod({
   name: 'agent.output',
   callers: ['worker', 'manager'],
   lane: 'bulk',
   mostOpen: 2,
   request: sessionLink,
-  up: said(encodeAgentMessage, decodeAgentMessage, ['logs', 'logsEnded']),
+  up: said(agentMessageSchemas, encodeAgentMessage, decodeAgentMessage, ['logs', 'logsEnded']),
   down: nothing,
   // Somewhat more than what a manager grants a session's streams of output all together.
   limits: { windowBytes: 1024 * 1024, messageBytes: MAX_MESSAGE_BYTES, queueBytes: 160 * 1024 * 1024 },
-};
+});

@@ -1,45 +1,79 @@
-import { Packr } from 'msgpackr';
-import { rpcError } from '../errors.ts';
-import { recordOf, type Shape } from './shape.ts';
-import { unpack } from './unpack.ts';
+// payload: | u8 format version | MessagePack map |
+// Integers keep their JavaScript type: a number decodes as a number, and a bigint (64 bits at most) as a bigint.
 
-/** How a value travels. `decode` throws `RucheError`s alone, whatever the bytes are. */
+import { Packr, Unpackr } from 'msgpackr';
+import type { Static, TSchema } from 'typebox';
+import { messageOf } from '../../base/index.ts';
+import { findViolation } from '../../model/index.ts';
+import { rpcError } from '../errors.ts';
+import { bytes as binary, isRecord } from './schema.ts';
+
+/** Encodes and decodes one type of payload. For any input, `decode` either returns a valid value or throws a coded error. */
 export interface Codec<Value> {
+  /** Describes the decoded value. */
+  readonly schema: TSchema;
   encode(value: Value): Uint8Array;
   decode(bytes: Uint8Array): Value;
 }
 
-/** Bytes as they are: their owner knows what they mean, and copies what it keeps for long, for they are part of a larger piece. */
-export const opaque: Codec<Uint8Array> = { encode: (bytes) => bytes, decode: (bytes) => bytes };
+const FORMAT_VERSION = 1;
+
+// Records, an extension of msgpackr, would make a message depend on earlier ones. Fields that are `undefined` are omitted.
+const packOptions = { useRecords: false, encodeUndefinedAsNil: false, skipValues: [undefined] };
+const packr = new Packr(packOptions);
+
+// Structured cloning would let a few bytes reference one value many times, which makes validation take exponential time.
+const unpackr = new Unpackr({ useRecords: false, copyBuffers: true, structuredClone: false });
+// msgpackr compiles a function for each record definition, which costs one CPU second for half a megabyte of them.
+Object.assign(unpackr, { structures: Object.freeze([]) });
+
+/** Passes bytes through. The decoded bytes are a view of a larger buffer, so copy them to retain them. */
+export const opaque: Codec<Uint8Array> = { schema: binary, encode: (bytes) => bytes, decode: (bytes) => bytes };
 
 const empty = new Uint8Array(0);
 
-/** Nothing to say. What a later version may say here is passed over. */
-export const nothing: Codec<undefined> = { encode: () => empty, decode: () => undefined };
+/** An empty payload. Any bytes that a later version sends are ignored. */
+export const nothing: Codec<undefined> = {
+  schema: { description: 'empty' },
+  encode: () => empty,
+  decode: () => undefined,
+};
 
-// packed: | u8 format version | msgpack map |   as messages between agent and manager, see ../codec.ts
-const FORMAT_VERSION = 1;
-const options = { useRecords: false, encodeUndefinedAsNil: false, skipValues: [undefined] };
-const packr = new Packr(options);
+/** A MessagePack object that is validated against `schema` when it is decoded. */
+export function packed<Schema extends TSchema>(schema: Schema): Codec<Static<Schema>> {
+  return { schema, encode: encodePayload, decode: (bytes) => validated(schema, decodePayload(bytes), 'message') };
+}
 
-/** An object whose fields `shape` checks; unknown ones are passed over. */
-export function packed<Value extends object>(shape: Shape): Codec<Value> {
-  return {
-    encode: (value) => {
-      const body = packr.pack(value);
-      const bytes = new Uint8Array(body.byteLength + 1);
-      bytes[0] = FORMAT_VERSION;
-      bytes.set(body, 1);
-      return bytes;
-    },
-    decode: (bytes) => {
-      const version = bytes[0];
-      if (version !== FORMAT_VERSION)
-        throw rpcError('message-version', { version: version ?? 0, known: FORMAT_VERSION });
-      const value = recordOf(unpack(bytes.subarray(1)), 'message');
-      shape(value, 'message');
-      // The shape has checked it field by field.
-      return value as Value;
-    },
-  };
+export function encodePayload(value: unknown): Uint8Array {
+  const body = packr.pack(value);
+  // Uses Node's buffer pool, because a separate allocation costs as much as packing a small message.
+  const bytes = Buffer.allocUnsafe(body.byteLength + 1);
+  bytes[0] = FORMAT_VERSION;
+  bytes.set(body, 1);
+  return bytes;
+}
+
+/** Decodes a payload without validating its fields. Throws `message-version` or `message-malformed`. */
+export function decodePayload(bytes: Uint8Array): Readonly<Record<string, unknown>> {
+  const version = bytes[0];
+  if (version !== FORMAT_VERSION) throw rpcError('message-version', { version: version ?? 0, known: FORMAT_VERSION });
+  const value = unpack(bytes.subarray(1));
+  if (!isRecord(value)) throw rpcError('message-malformed', { at: 'message', problem: 'is not an object' });
+  return value;
+}
+
+/** Returns the value if it matches the schema. Otherwise throws `message-malformed` with a path that starts with `name`. */
+export function validated<Schema extends TSchema>(schema: Schema, value: unknown, name: string): Static<Schema> {
+  const violation = findViolation(schema, value);
+  if (violation === undefined) return value as Static<Schema>;
+  throw rpcError('message-malformed', { at: name + violation.at, problem: violation.problem });
+}
+
+/** Decodes untrusted MessagePack in linear time. Throws `message-malformed`. */
+export function unpack(body: Uint8Array): unknown {
+  try {
+    return unpackr.unpack(body);
+  } catch (cause) {
+    throw rpcError('message-malformed', { at: 'message', problem: `can't be read: ${messageOf(cause)}`, cause });
+  }
 }

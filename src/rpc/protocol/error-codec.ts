@@ -1,7 +1,7 @@
 import { Packr } from 'msgpackr';
 import { errorFromWire, errorToWire, messageOf, RucheError } from '../../base/index.ts';
 import { rpcError } from '../errors.ts';
-import { unpack } from './unpack.ts';
+import { unpack } from './codec.ts';
 
 // An error is encoded as a MessagePack map of its `ErrorFields`.
 

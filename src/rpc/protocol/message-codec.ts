@@ -1,14 +1,7 @@
-import { Packr } from 'msgpackr';
+import type { TSchema } from 'typebox';
 import { rpcError } from '../errors.ts';
-import type { AgentMessage, ManagerMessage } from './messages.ts';
-import { recordOf, type Shape } from './shape.ts';
-import { agentMessageShapes, managerMessageShapes } from './shapes.ts';
-import { unpack } from './unpack.ts';
-
-// message: | u8 format version | msgpack map with `kind` |
-// Integers keep their JavaScript type: a number comes back as a number, a bigint (64 bits at most) as a bigint.
-
-const FORMAT_VERSION = 1;
+import { decodePayload, encodePayload, validated } from './codec.ts';
+import { type AgentMessage, agentMessageSchemas, type ManagerMessage, managerMessageSchemas } from './messages.ts';
 
 /** One message. Heartbeats wait behind it: 8 MiB take 0.7 s on a 100 Mbit link. About 8000 assigned tasks fit. */
 export const MAX_MESSAGE_BYTES = 8 * 1024 * 1024;
@@ -23,20 +16,14 @@ const limits: Readonly<Record<string, number>> = {
   description: MAX_DESCRIPTION_BYTES,
 };
 
-// Records (msgpackr's own extension) would tie a message to those before it.
-// A field that is `undefined` is absent: JavaScript tells them apart, the wire must not.
-const options = { useRecords: false, encodeUndefinedAsNil: false, skipValues: [undefined] };
-const packr = new Packr(options);
-
-/** The bytes of a message. `message-too-large` when it must be split. */
+/** The bytes of a message. `Refusal('message-too-large')` when it must be split. */
 export function encodeAgentMessage(message: AgentMessage): Uint8Array {
   return encode(message);
 }
 
 /** Reads and checks a message: `RucheError` with `message-version`, `message-kind`, `message-malformed` or `message-too-large`. */
 export function decodeAgentMessage(bytes: Uint8Array): AgentMessage {
-  // The shape of the message's kind was checked field by field.
-  return decode(bytes, agentMessageShapes) as AgentMessage;
+  return decode(bytes, agentMessageSchemas) as AgentMessage;
 }
 
 /** As `encodeAgentMessage`, for the other direction. */
@@ -46,33 +33,24 @@ export function encodeManagerMessage(message: ManagerMessage): Uint8Array {
 
 /** As `decodeAgentMessage`, for the other direction. */
 export function decodeManagerMessage(bytes: Uint8Array): ManagerMessage {
-  // The shape of the message's kind was checked field by field.
-  return decode(bytes, managerMessageShapes) as ManagerMessage;
+  return decode(bytes, managerMessageSchemas) as ManagerMessage;
 }
 
 function encode(message: AgentMessage | ManagerMessage): Uint8Array {
-  const body = packr.pack(message);
-  const sizeBytes = body.byteLength + 1;
-  checkSize(message.kind, sizeBytes);
-  // From Node's pool: memory of its own costs a small message as much as packing it.
-  const bytes = Buffer.allocUnsafe(sizeBytes);
-  bytes[0] = FORMAT_VERSION;
-  bytes.set(body, 1);
+  const bytes = encodePayload(message);
+  checkSize(message.kind, bytes.byteLength);
   return bytes;
 }
 
-function decode(bytes: Uint8Array, shapes: Readonly<Record<string, Shape>>): unknown {
+function decode(bytes: Uint8Array, schemas: Readonly<Record<string, TSchema>>): unknown {
   checkSize('received', bytes.byteLength);
-  const version = bytes[0];
-  if (version !== FORMAT_VERSION) throw rpcError('message-version', { version: version ?? 0, known: FORMAT_VERSION });
-  const message = recordOf(unpack(bytes.subarray(1)), 'message');
+  const message = decodePayload(bytes);
   const kind = message.kind;
-  const shape = typeof kind === 'string' && Object.hasOwn(shapes, kind) ? shapes[kind] : undefined;
-  if (shape === undefined)
+  const schema = typeof kind === 'string' && Object.hasOwn(schemas, kind) ? schemas[kind] : undefined;
+  if (schema === undefined)
     throw rpcError('message-kind', { kind: typeof kind === 'string' ? kind.slice(0, 40) : typeof kind });
   checkSize(String(kind), bytes.byteLength);
-  shape(message, String(kind));
-  return message;
+  return validated(schema, message, String(kind));
 }
 
 function checkSize(kind: string, sizeBytes: number): void {

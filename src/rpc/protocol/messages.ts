@@ -1,208 +1,256 @@
-import type {
-  DesiredState,
-  NetworkFact,
-  NodeDescription,
-  NodeId,
-  NodeRole,
-  NodeSpec,
-  Payload,
-  Task,
-  TaskId,
-  TaskStatus,
-  TaskTemplate,
-} from '../../model/index.ts';
-import type { LogOptions, LogRecord } from './logs.ts';
+// The messages between agents and managers. To add one, see docs/checklists/new-message.md.
+import type { Static, TSchema } from 'typebox';
+import { equalCanonical, type GenericResource } from '../../model/index.ts';
+import {
+  MAX_TEXT_CHARACTERS,
+  networkId,
+  networkRecord,
+  nodeDescription,
+  nodeId,
+  payload,
+  serviceId,
+  shortText,
+  taskId,
+  taskStatus,
+  taskTemplate,
+} from './model-schemas.ts';
+import {
+  bool,
+  bytes,
+  count,
+  type Flatten,
+  list,
+  nonEmpty,
+  object,
+  oneOf,
+  plainObject,
+  string,
+  text,
+} from './schema.ts';
 
-/** Where in the cluster's history something was computed. An agent refuses what is older than what it obeyed. */
-export interface Fence {
-  readonly epoch: number;
-  readonly term: number;
-  readonly index: number;
+export const MAX_ROOT_CERTIFICATES = 16;
+
+const fence = object({ epoch: count, term: count, index: count });
+/** The position in the cluster's history at which something was computed. An agent rejects anything older than what it has applied. */
+export type Fence = Static<typeof fence>;
+
+const assignedTask = object(
+  {
+    ID: taskId,
+    ServiceID: serviceId,
+    Slot: count,
+    NodeID: nodeId,
+    SpecVersion: count,
+    DesiredState: oneOf('ready', 'running', 'complete', 'shutdown', 'remove'),
+    /** The status in the store. Once the agent has a status of its own, that one is authoritative. */
+    Status: taskStatus,
+  },
+  {
+    NetworksAttachments: list(object({ Network: networkId, Addresses: list(text) })),
+    GenericResources: list(plainObject<GenericResource>()),
+  },
+);
+/** The fields of a task that its node needs to run it. */
+export type AssignedTask = Static<typeof assignedTask>;
+
+/** Whether two assignments of a task require the same from its node. The status is ignored, because the node reported it. */
+export function isSameAssignment(a: AssignedTask, b: AssignedTask): boolean {
+  return (
+    a.DesiredState === b.DesiredState &&
+    a.SpecVersion === b.SpecVersion &&
+    a.ServiceID === b.ServiceID &&
+    a.Slot === b.Slot &&
+    equalCanonical(a.NetworksAttachments, b.NetworksAttachments) &&
+    equalCanonical(a.GenericResources, b.GenericResources)
+  );
 }
 
-/** A task as its node needs it: without the server's secrets but for what this node must know to run it. */
-export interface AssignedTask {
-  readonly ID: TaskId;
-  readonly ServiceID: Task['ServiceID'];
-  readonly Slot: number;
-  readonly NodeID: NodeId;
-  readonly SpecVersion: number;
-  readonly DesiredState: DesiredState;
-  /** The status as the store had it; the agent's own is canonical once it has one. */
-  readonly Status: TaskStatus;
-  readonly NetworksAttachments?: Task['NetworksAttachments'];
-  readonly GenericResources?: Task['GenericResources'];
-}
+const assignments = object(
+  {
+    kind: oneOf('complete', 'incremental'),
+    fence,
+    tasks: list(assignedTask),
+    /** Tasks that are no longer assigned. The agent stops them and removes their containers. */
+    removedTasks: list(taskId),
+    /** The templates of `tasks` that have not been sent in this session yet. */
+    templates: list(taskTemplate),
+    removedTemplates: list(nonEmpty),
+  },
+  {
+    /**
+     * Incremental only: the fence that the change builds on. An agent at a different fence requests a complete set. If a change is split across
+     * messages, this equals `fence` in all but the last one.
+     */
+    appliesTo: fence,
+    /** Complete only: numbers the complete sets of a session, from 1. The agent ignores parts of an older set. */
+    set: count,
+    /**
+     * Complete only: present if the set is split across messages. Parts are numbered from 1, arrive in order and share one fence. The agent
+     * may apply each part immediately, and removes the tasks that no part listed after the last one.
+     */
+    part: object({ number: count, isLast: bool }),
+    /** Secrets and configs. Each is sent before the first task that needs it. */
+    payloads: list(payload),
+    /** The IDs of secrets and configs that no task needs anymore. */
+    removedPayloads: list(nonEmpty),
+    /** New or changed records of the networks that the node is attached to. */
+    facts: list(networkRecord),
+    /** The keys of removed records. Removing a network also removes all of its records. */
+    removedFacts: list(nonEmpty),
+  },
+);
+/** What a node should run. A `complete` set replaces all assignments, and an `incremental` one changes them. */
+export type Assignments = Static<typeof assignments>;
 
-/** What a node should run. A `complete` set replaces all; an `incremental` one builds on the fence it names. */
-export interface Assignments {
-  readonly kind: 'complete' | 'incremental';
-  readonly fence: Fence;
+export const logOptions = object(
+  {
+    stdout: bool,
+    stderr: bool,
+    /** Keeps streaming until the task's container exits. */
+    follow: bool,
+  },
+  {
+    /** RFC 3339, or fractional seconds since the epoch. */
+    since: text,
+    until: text,
+    /** Limits the output to this many of the most recent records. */
+    tail: count,
+  },
+);
+/** Selects part of a task's logs. */
+export type LogOptions = Static<typeof logOptions>;
+
+export const logRecord = object({
+  stream: oneOf('stdout', 'stderr'),
+  /** RFC 3339 with nanoseconds. */
+  at: nonEmpty,
+  bytes,
+});
+/** One line of a task's logs, or part of a long line. */
+export type LogRecord = Static<typeof logRecord>;
+
+const remoteManager = object({ nodeId, address: text });
+/** A manager and the `host:port` at which agents reach it. */
+export type RemoteManager = Static<typeof remoteManager>;
+
+const level = object({ featureLevel: count }, { featureVersion: text });
+/** The cluster's `FeatureLevel` and `FeatureVersion`. */
+export type ClusterLevel = Static<typeof level>;
+
+const trust = object(
+  { rootCertificates: list(text, MAX_ROOT_CERTIFICATES) },
+  {
+    /** `TLSInfo.CertIssuerPublicKey` of the current CA. A node whose certificate has another issuer must renew it. */
+    wantedIssuer: text,
+  },
+);
+/** The root certificates, in PEM format, that a node must trust. */
+export type Trust = Static<typeof trust>;
+
+const managers = list(remoteManager);
+const role = oneOf('worker', 'manager');
+const version = oneOf(1);
+const sessionId = nonEmpty;
+
+/** The union of the messages in a table. Each key of the table is the `kind` of one message. */
+export type MessageOf<Table extends Readonly<Record<string, TSchema>>> = {
+  [Kind in keyof Table]: Flatten<{ readonly kind: Kind } & Static<Table[Kind]>>;
+}[keyof Table];
+
+/** Messages from an agent to a manager. A connection starts with `openSession`, or with `askTrust` and `join` if the node is joining. */
+export const agentMessageSchemas = {
+  /** Requests the cluster's root certificate, so that the node can verify the manager before it sends the join token. */
+  askTrust: object({ version }),
+  join: object(
+    {
+      version,
+      token: text,
+      /** A PKCS #10 certificate signing request in PEM format. */
+      request: nonEmpty,
+      availability: oneOf('active', 'pause', 'drain'),
+      description: nodeDescription,
+    },
+    {
+      /** The node's advertised address, without a port. By default the manager detects it. */
+      address: string({ minLength: 1, maxLength: MAX_TEXT_CHARACTERS }),
+      /** The reason why the node could not currently accept connections as a manager. */
+      listenProblem: shortText,
+    },
+  ),
+  openSession: object(
+    { version, nodeId, description: nodeDescription, bootId: nonEmpty },
+    {
+      /** The node's advertised address, without a port. Defaults to the connection's source address. */
+      address: nonEmpty,
+      /** The fence of the assignments that the agent already has. */
+      holds: fence,
+    },
+  ),
+  heartbeat: object({ sessionId }),
+  /** Ends the session because the daemon is stopping. Its tasks keep running, and the node gets a longer grace period than a silent one. */
+  stopping: object({ sessionId }),
+  description: object({ sessionId, description: nodeDescription }),
+  /** The assignments up to this fence are durable, and their networks are programmed into the kernel. */
+  applied: object({ sessionId, fence }),
+  /** Requests a complete set. Requests are numbered from 1 in each session, and the manager responds to each once. */
+  needComplete: object({ sessionId, request: count }),
+  /** Batches are numbered from 1 in each session and acknowledged by number. */
+  statuses: object({ sessionId, batch: count, statuses: list(object({ taskId, status: taskStatus })) }),
+  /** One batch of the logs that `openLogs` requested. It uses one batch of credit. */
+  logs: object({ sessionId, stream: count, records: list(logRecord) }),
+  /** Ends a log stream. `error` is set if the logs are incomplete. */
+  logsEnded: object({ sessionId, stream: count }, { error: text }),
+};
+export type AgentMessage = MessageOf<typeof agentMessageSchemas>;
+
+/** Messages from a manager to an agent. Certificates are in PEM format. */
+export const managerMessageSchemas = {
+  trust: object({ version, rootCertificate: text }),
+  /** The node has joined. It opens its session on a new connection. */
+  joined: object(
+    {
+      nodeId,
+      /** The address that the cluster recorded for the node, without a port. */
+      address: text,
+      /** The node's certificate, followed by any intermediates. */
+      certificate: nonEmpty,
+      rootCertificates: list(nonEmpty, MAX_ROOT_CERTIFICATES),
+      managers,
+    },
+    { epoch: count },
+  ),
+  /** The join failed, either because the token is invalid or for the reason in `text`. */
+  joinRefused: object({ why: oneOf('token', 'other'), text }),
+  session: object(
+    { version, sessionId, heartbeatPeriodMs: count },
+    {
+      /** The epoch of the manager's state. A node that has seen a later epoch ignores this manager. */
+      epoch: count,
+      /** All managers. Absent if the sender only knows itself. */
+      managers,
+      role,
+      trust,
+      level,
+    },
+  ),
+  /** Updates the cluster information that `session` carried. */
+  cluster: object({ managers, role }, { trust, level }),
+  heartbeatAck: object({ heartbeatPeriodMs: count }),
+  assignments: object({ assignments }),
+  /** No node sends new connections to these tasks anymore, so they can be stopped. */
+  withdrawn: object({ tasks: list(taskId) }),
+  /** The batch is committed, so the agent can discard it. */
+  statusesAck: object({ batch: count }),
   /**
-   * For an increment: the fence of the set that it changes; an agent at another one asks for a complete set. Equal to `fence` in all
-   * but the last part of a change that is too large for one message.
+   * The agent opens a new session unless the node was `removed`. In that case `fence` identifies the cluster state that lacks the node, and the agent
+   * ignores the removal if it has already applied a newer state.
    */
-  readonly appliesTo?: Fence;
-  /** For a complete set: counts those of a session, from 1. Whoever got a newer one passes over what comes of an older one. */
-  readonly set?: number;
-  /**
-   * For a complete set that is too large for one message: its parts come in order, from 1, all with the same fence. The tasks of each
-   * may be obeyed at once; what none of them names goes when the last has come.
-   */
-  readonly part?: { readonly number: number; readonly isLast: boolean };
-  readonly tasks: readonly AssignedTask[];
-  /** Tasks no longer assigned: stop, remove the container, forget. */
-  readonly removedTasks: readonly TaskId[];
-  /** Templates that the tasks above name and the agent was not sent yet in this session. */
-  readonly templates: readonly TaskTemplate[];
-  readonly removedTemplates: readonly string[];
-  /** Secrets and configs of the tasks that may be started, ahead of the first that needs them, */
-  readonly payloads?: readonly Payload[];
-  /** and the ids of those that none needs any more. */
-  readonly removedPayloads?: readonly string[];
-  /** Of the networks that the node is part of: what is new or different, */
-  readonly facts?: readonly NetworkFact[];
-  /** and what is no more, by `networkFactKey`. With a network itself all that is in it goes. */
-  readonly removedFacts?: readonly string[];
-}
-
-/** A manager as agents are told of it. */
-export interface RemoteManager {
-  readonly nodeId: NodeId;
-  /** Host and port. */
-  readonly address: string;
-}
-
-/** `FeatureLevel` and `FeatureVersion` of the cluster. */
-export interface ClusterLevel {
-  readonly featureLevel: number;
-  readonly featureVersion?: string;
-}
-
-/** Whom a node is to trust now. */
-export interface Trust {
-  /** PEM. */
-  readonly rootCertificates: readonly string[];
-  /** Whoever has a certificate of another issuer is to get a new one: `CertIssuerPublicKey` of `TLSInfo`. */
-  readonly wantedIssuer?: string;
-}
-
-/**
- * What an agent may say. A connection begins with `openSession`, or, of a machine that wants to be a node, with `askTrust` and `join`.
- * Everything after `openSession` carries the session's id.
- */
-export type AgentMessage =
-  /** Whom does the manager trust? Asked before the token is told, so that it is told to none but the cluster that made it. */
-  | { readonly kind: 'askTrust'; readonly version: 1 }
-  | {
-      readonly kind: 'join';
-      readonly version: 1;
-      readonly token: string;
-      /** For a certificate: PKCS #10, PEM. */
-      readonly request: string;
-      readonly availability: NonNullable<NodeSpec['Availability']>;
-      readonly description: NodeDescription;
-      /** Where the node is reached, without port; absent: the manager is to find out. */
-      readonly address?: string;
-      /** Why it could not serve others as a manager now. */
-      readonly listenProblem?: string;
-    }
-  | {
-      readonly kind: 'openSession';
-      readonly version: 1;
-      readonly nodeId: NodeId;
-      readonly description: NodeDescription;
-      readonly bootId: string;
-      /** Where the node is reached, without port; absent: where its connection comes from. */
-      readonly address?: string;
-      /** Set when the agent goes on with assignments it holds. */
-      readonly holds?: Fence;
-    }
-  | { readonly kind: 'heartbeat'; readonly sessionId: string }
-  | { readonly kind: 'description'; readonly sessionId: string; readonly description: NodeDescription }
-  /** The daemon is being stopped, and its tasks run on: the node has longer to come back than one that falls silent. The session ends with it. */
-  | { readonly kind: 'stopping'; readonly sessionId: string }
-  /** The assignments up to this fence are durable, and the node's kernel holds what they say of networks: acknowledged, not merely received. */
-  | { readonly kind: 'applied'; readonly sessionId: string; readonly fence: Fence }
-  /** `request` counts those of the session, from 1: each is answered once. */
-  | { readonly kind: 'needComplete'; readonly sessionId: string; readonly request: number }
-  | {
-      readonly kind: 'statuses';
-      readonly sessionId: string;
-      /** Counts batches of this session, from 1; acknowledged by number. */
-      readonly batch: number;
-      readonly statuses: ReadonlyArray<{ readonly taskId: TaskId; readonly status: TaskStatus }>;
-    }
-  /** Output of a task that the manager asked for with `openLogs`; one batch for each that was granted. */
-  | {
-      readonly kind: 'logs';
-      readonly sessionId: string;
-      readonly stream: number;
-      readonly records: readonly LogRecord[];
-    }
-  /** The stream is over: `error` says why it is not complete. */
-  | { readonly kind: 'logsEnded'; readonly sessionId: string; readonly stream: number; readonly error?: string };
-
-/** What a manager may say to an agent. */
-export type ManagerMessage =
-  /** The cluster's root certificate, PEM. */
-  | { readonly kind: 'trust'; readonly version: 1; readonly rootCertificate: string }
-  /** The machine is a node now: it opens its session next, on a connection of its own. */
-  | {
-      readonly kind: 'joined';
-      readonly epoch?: number;
-      readonly nodeId: NodeId;
-      /** What the node's address is taken for, without port. */
-      readonly address: string;
-      /** Its own, with intermediates, and the roots that it is to trust; PEM. */
-      readonly certificate: string;
-      readonly rootCertificates: readonly string[];
-      readonly managers: readonly RemoteManager[];
-    }
-  /** No node was made: the token is none of this cluster, or `text` says what else. */
-  | { readonly kind: 'joinRefused'; readonly why: 'token' | 'other'; readonly text: string }
-  | {
-      readonly kind: 'session';
-      readonly version: 1;
-      readonly sessionId: string;
-      readonly heartbeatPeriodMs: number;
-      /** Of the manager's state: a node that obeyed a later one takes no word from it. */
-      readonly epoch?: number;
-      /** All that there are; absent where the sender knows of none but itself. */
-      readonly managers?: readonly RemoteManager[];
-      /** What the node is to the cluster now. */
-      readonly role?: NodeRole;
-      readonly trust?: Trust;
-      readonly level?: ClusterLevel;
-    }
-  /** The same again when it is different. */
-  | {
-      readonly kind: 'cluster';
-      readonly managers: readonly RemoteManager[];
-      readonly role: NodeRole;
-      readonly trust?: Trust;
-      readonly level?: ClusterLevel;
-    }
-  | { readonly kind: 'heartbeatAck'; readonly heartbeatPeriodMs: number }
-  | { readonly kind: 'assignments'; readonly assignments: Assignments }
-  /** No node sends new connections to these tasks any more, which are to be stopped. */
-  | { readonly kind: 'withdrawn'; readonly tasks: readonly TaskId[] }
-  /** The batch is in the store; the agent may forget it. */
-  | { readonly kind: 'statusesAck'; readonly batch: number }
-  /**
-   * The session is over; `reason` is for people. The agent opens a new one, unless it was removed: `fence` then tells which state of the
-   * cluster knows nothing of it, for an older one than the agent obeyed decides nothing.
-   */
-  | { readonly kind: 'sessionEnded'; readonly reason: string; readonly removed: boolean; readonly fence?: Fence }
-  /** Send this task's output, as many batches as were granted. `stream` counts from 1 in a session. */
-  | {
-      readonly kind: 'openLogs';
-      readonly stream: number;
-      readonly taskId: TaskId;
-      readonly options: LogOptions;
-      readonly batches: number;
-    }
-  /** So many batches more. */
-  | { readonly kind: 'moreLogs'; readonly stream: number; readonly batches: number }
-  /** Nobody reads the stream any more. */
-  | { readonly kind: 'closeLogs'; readonly stream: number };
+  sessionEnded: object({ reason: text, removed: bool }, { fence }),
+  /** Requests a task's logs and grants credit for `batches` batches. Streams are numbered from 1 in each session. */
+  openLogs: object({ stream: count, taskId, options: logOptions, batches: count }),
+  /** Grants credit for more batches. */
+  moreLogs: object({ stream: count, batches: count }),
+  /** Cancels a log stream. */
+  closeLogs: object({ stream: count }),
+};
+export type ManagerMessage = MessageOf<typeof managerMessageSchemas>;

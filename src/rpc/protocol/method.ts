@@ -42,6 +42,20 @@ export interface StreamMethod<Request, Up, Down> extends Common {
 
 export type Method = CallMethod<unknown, unknown> | StreamMethod<unknown, unknown, unknown>;
 
+/** Declares a unary method. Its request and response types are inferred from its codecs. */
+export function callMethod<Request, Answer>(
+  method: Omit<CallMethod<Request, Answer>, 'kind'>,
+): CallMethod<Request, Answer> {
+  return { kind: 'call', ...method };
+}
+
+/** Declares a streaming method. Its message types are inferred from its codecs. */
+export function streamMethod<Request, Up, Down>(
+  method: Omit<StreamMethod<Request, Up, Down>, 'kind'>,
+): StreamMethod<Request, Up, Down> {
+  return { kind: 'stream', ...method };
+}
+
 /** Who is at the other end of a call. */
 export interface From {
   readonly caller: Caller;

@@ -1,17 +1,50 @@
-import type { ImageRunConfig } from '../../image-source.ts';
+import type { Static } from 'typebox';
 import { type Digest, parseDigest } from '../digest.ts';
-import { JsonFields } from './json.ts';
+import { flag, integer, invalidDocument, keySet, list, parseDocument, struct, text, textMap, texts } from './json.ts';
 
 /** No configuration in the wild comes near; a larger one is refused before it is parsed. */
 export const MAX_CONFIG_BYTES = 8 * 1024 * 1024;
 /** Docker refuses more; overlayfs takes 500. */
 export const MAX_LAYERS = 127;
 
-/** Docker's run configuration has three fields more than those that containers need here. */
-export interface RunConfig extends ImageRunConfig {
-  readonly OnBuild?: readonly string[];
-  readonly ArgsEscaped?: boolean;
-}
+const runConfigSchema = struct({
+  User: text,
+  ExposedPorts: keySet,
+  Env: texts,
+  Entrypoint: texts,
+  Cmd: texts,
+  Volumes: keySet,
+  WorkingDir: text,
+  Labels: textMap,
+  StopSignal: text,
+  Healthcheck: struct({
+    Test: texts,
+    Interval: integer,
+    Timeout: integer,
+    StartPeriod: integer,
+    StartInterval: integer,
+    Retries: integer,
+  }),
+  OnBuild: texts,
+  Shell: texts,
+  ArgsEscaped: flag,
+});
+/** An image's defaults for its containers: `ImageRunConfig` and the fields that only builders use. */
+export type RunConfig = Static<typeof runConfigSchema>;
+
+const imageConfigSchema = struct({
+  os: text,
+  architecture: text,
+  variant: text,
+  'os.version': text,
+  created: text,
+  author: text,
+  comment: text,
+  docker_version: text,
+  config: runConfigSchema,
+  rootfs: struct({ diff_ids: texts }),
+  history: list(struct({ created: text, created_by: text, author: text, comment: text, empty_layer: flag })),
+});
 
 export interface HistoryEntry {
   readonly created?: string;
@@ -40,23 +73,34 @@ export interface ImageConfig {
 
 /** Reads a configuration; unknown fields are left aside. */
 export function parseImageConfig(bytes: Uint8Array): ImageConfig {
-  const document = JsonFields.parse(bytes, 'the image configuration');
-  const diffIds = document.object('rootfs')?.texts('diff_ids') ?? [];
-  if (diffIds.length > MAX_LAYERS) throw document.wrong(`it has more than ${MAX_LAYERS} layers`);
-  const created = document.text('created');
-  if (created !== undefined && Number.isNaN(Date.parse(created))) throw document.wrong('created is not a time');
+  const where = 'the image configuration';
+  const {
+    os,
+    architecture = '',
+    'os.version': osVersion,
+    docker_version,
+    config = {},
+    rootfs,
+    history = [],
+    ...metadata
+  } = parseDocument(imageConfigSchema, bytes, where);
+  const diffIds = rootfs?.diff_ids ?? [];
+  if (diffIds.length > MAX_LAYERS) throw invalidDocument(where, `it has more than ${MAX_LAYERS} layers`);
+  if (metadata.created !== undefined && Number.isNaN(Date.parse(metadata.created)))
+    throw invalidDocument(where, 'created is not a time');
   return {
-    os: document.text('os') || 'linux',
-    architecture: document.text('architecture') ?? '',
-    ...optional('variant', document.text('variant')),
-    ...optional('osVersion', document.text('os.version')),
-    ...optional('created', created),
-    ...optional('author', document.text('author')),
-    ...optional('comment', document.text('comment')),
-    ...optional('dockerVersion', document.text('docker_version')),
-    run: parseRunConfig(document.object('config')),
-    diffIds: diffIds.map((diffId) => parseDigest(diffId, 'the image configuration')),
-    history: (document.objects('history') ?? []).map(parseHistory),
+    os: os || 'linux',
+    architecture,
+    ...metadata,
+    ...optional('osVersion', osVersion),
+    ...optional('dockerVersion', docker_version),
+    run: config,
+    diffIds: diffIds.map((diffId) => parseDigest(diffId, where)),
+    history: history.map(({ created_by, empty_layer = false, ...entry }) => ({
+      ...entry,
+      ...optional('createdBy', created_by),
+      isEmptyLayer: empty_layer,
+    })),
   };
 }
 
@@ -81,47 +125,6 @@ export function encodeImageConfig(config: ImageConfig): Buffer {
       rootfs: { type: 'layers', diff_ids: config.diffIds },
     }),
   );
-}
-
-function parseRunConfig(run: JsonFields | undefined): RunConfig {
-  if (run === undefined) return {};
-  return {
-    ...optional('User', run.text('User')),
-    ...optional('ExposedPorts', run.set('ExposedPorts')),
-    ...optional('Env', run.texts('Env')),
-    ...optional('Entrypoint', run.texts('Entrypoint')),
-    ...optional('Cmd', run.texts('Cmd')),
-    ...optional('Volumes', run.set('Volumes')),
-    ...optional('WorkingDir', run.text('WorkingDir')),
-    ...optional('Labels', run.map('Labels')),
-    ...optional('StopSignal', run.text('StopSignal')),
-    ...optional('Healthcheck', parseHealthcheck(run.object('Healthcheck'))),
-    ...optional('OnBuild', run.texts('OnBuild')),
-    ...optional('Shell', run.texts('Shell')),
-    ...optional('ArgsEscaped', run.flag('ArgsEscaped')),
-  };
-}
-
-function parseHealthcheck(check: JsonFields | undefined): ImageRunConfig['Healthcheck'] {
-  if (check === undefined) return undefined;
-  return {
-    ...optional('Test', check.texts('Test')),
-    ...optional('Interval', check.integer('Interval')),
-    ...optional('Timeout', check.integer('Timeout')),
-    ...optional('StartPeriod', check.integer('StartPeriod')),
-    ...optional('StartInterval', check.integer('StartInterval')),
-    ...optional('Retries', check.integer('Retries')),
-  };
-}
-
-function parseHistory(entry: JsonFields): HistoryEntry {
-  return {
-    ...optional('created', entry.text('created')),
-    ...optional('createdBy', entry.text('created_by')),
-    ...optional('author', entry.text('author')),
-    ...optional('comment', entry.text('comment')),
-    isEmptyLayer: entry.flag('empty_layer') ?? false,
-  };
 }
 
 /** The field, or nothing where its value is missing. */

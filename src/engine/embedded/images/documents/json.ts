@@ -1,92 +1,85 @@
-import { messageOf, type RucheError } from '../../../../base/index.ts';
+// Schemas and parsing for JSON documents from registries, archives and clients. As in Go's decoder, every field is optional, `null` means absent,
+// and unknown fields are ignored.
+
+import { type Static, type TSchema, Unsafe } from 'typebox';
+import { messageOf } from '../../../../base/index.ts';
+import { findViolation } from '../../../../model/index.ts';
 import { imageError } from '../errors.ts';
 
-/** Reads a JSON document that others wrote field by field; the first field of a wrong type is named in the error. */
-export class JsonFields {
-  readonly #fields: Readonly<Record<string, unknown>>;
-  readonly #where: string;
-
-  constructor(value: unknown, where: string) {
-    this.#where = where;
-    if (typeof value !== 'object' || value === null || Array.isArray(value)) throw this.wrong('it is not an object');
-    this.#fields = { ...value };
-  }
-
-  static parse(bytes: Uint8Array | string, where: string): JsonFields {
-    return new JsonFields(parseJson(bytes, where), where);
-  }
-
-  /** Absent and null mean the same, as for Go's decoder. */
-  has(name: string): boolean {
-    return (this.#fields[name] ?? undefined) !== undefined;
-  }
-
-  text(name: string): string | undefined {
-    const value = this.#fields[name] ?? undefined;
-    if (value === undefined || typeof value === 'string') return value;
-    throw this.wrong(`${name} is not a text`);
-  }
-
-  integer(name: string): number | undefined {
-    const value = this.#fields[name] ?? undefined;
-    if (value === undefined || (typeof value === 'number' && Number.isSafeInteger(value))) return value;
-    throw this.wrong(`${name} is not an integer`);
-  }
-
-  flag(name: string): boolean | undefined {
-    const value = this.#fields[name] ?? undefined;
-    if (value === undefined || typeof value === 'boolean') return value;
-    throw this.wrong(`${name} is neither true nor false`);
-  }
-
-  list(name: string): readonly unknown[] | undefined {
-    const value: unknown = this.#fields[name] ?? undefined;
-    if (value === undefined || Array.isArray(value)) return value;
-    throw this.wrong(`${name} is not a list`);
-  }
-
-  texts(name: string): readonly string[] | undefined {
-    return this.list(name)?.map((value) => {
-      if (typeof value !== 'string') throw this.wrong(`${name} holds something that is not a text`);
-      return value;
-    });
-  }
-
-  object(name: string): JsonFields | undefined {
-    return this.has(name) ? new JsonFields(this.#fields[name], `${this.#where}: ${name}`) : undefined;
-  }
-
-  objects(name: string): readonly JsonFields[] | undefined {
-    return this.list(name)?.map((value) => new JsonFields(value, `${this.#where}: ${name}`));
-  }
-
-  /** Texts by name. */
-  map(name: string): Readonly<Record<string, string>> | undefined {
-    const object = this.object(name);
-    if (object === undefined) return undefined;
-    return Object.fromEntries(object.names().map((key) => [key, object.text(key) ?? '']));
-  }
-
-  /** The keys of a set written as an object with empty values. */
-  set(name: string): Readonly<Record<string, unknown>> | undefined {
-    const object = this.object(name);
-    return object === undefined ? undefined : Object.fromEntries(object.names().map((key) => [key, {}]));
-  }
-
-  names(): readonly string[] {
-    return Object.keys(this.#fields);
-  }
-
-  wrong(why: string): RucheError {
-    return imageError('image-document-invalid', { where: this.#where, why });
-  }
+interface Keywords {
+  readonly type?: string;
+  readonly properties?: Readonly<Record<string, TSchema>>;
+  readonly additionalProperties?: TSchema;
+  readonly items?: TSchema;
+  readonly default?: unknown;
 }
 
-/** Parses JSON; the error says which document was broken. */
-export function parseJson(bytes: Uint8Array | string, where: string): unknown {
+const nullable = (schema: TSchema) => ({ ...schema, type: [(schema as Keywords).type, 'null'] });
+
+export const text = Unsafe<string>({ type: 'string', description: 'a string' });
+export const flag = Unsafe<boolean>({ type: 'boolean', description: 'a boolean' });
+export const integer = Unsafe<number>({
+  type: 'integer',
+  minimum: Number.MIN_SAFE_INTEGER,
+  maximum: Number.MAX_SAFE_INTEGER,
+  description: 'an integer',
+});
+export const list = <T extends TSchema>(items: T) =>
+  Unsafe<readonly Static<T>[]>({ type: 'array', items, description: 'an array' });
+export const texts = list(text);
+
+export const textMap = Unsafe<Readonly<Record<string, string>>>({
+  type: 'object',
+  additionalProperties: { ...nullable(text), default: '' },
+  description: 'an object with string values',
+});
+
+/** A set, written as an object whose values are ignored. */
+export const keySet = Unsafe<Readonly<Record<string, unknown>>>({
+  type: 'object',
+  additionalProperties: { properties: {}, default: {} },
+  description: 'an object',
+});
+
+export const struct = <F extends Readonly<Record<string, TSchema>>>(fields: F) =>
+  Unsafe<{ readonly [K in keyof F]?: Static<F[K]> }>({
+    type: 'object',
+    properties: Object.fromEntries(Object.entries(fields).map(([name, field]) => [name, nullable(field)])),
+    description: 'an object',
+  });
+
+/** Parses and validates a document. `where` names the document in errors. */
+export function parseDocument<T extends TSchema>(schema: T, bytes: Uint8Array | string, where: string): Static<T> {
+  let value: unknown;
   try {
-    return JSON.parse(typeof bytes === 'string' ? bytes : new TextDecoder('utf-8', { fatal: true }).decode(bytes));
+    value = JSON.parse(typeof bytes === 'string' ? bytes : new TextDecoder('utf-8', { fatal: true }).decode(bytes));
   } catch (error) {
     throw imageError('image-document-invalid', { where, why: messageOf(error), cause: error });
   }
+  return readDocument(schema, value, where);
+}
+
+/** Validates a parsed document and returns a copy without null and unknown fields. The copy has its fields in the schema's order. */
+export function readDocument<T extends TSchema>(schema: T, value: unknown, where: string): Static<T> {
+  const violation = findViolation(schema, value);
+  if (violation === undefined) return normalize(schema, value) as Static<T>;
+  throw invalidDocument(where, `${violation.at.replace(/^\./, '') || 'it'} ${violation.problem}`);
+}
+
+export function invalidDocument(where: string, why: string): Error {
+  return imageError('image-document-invalid', { where, why });
+}
+
+function normalize(schema: TSchema, value: unknown): unknown {
+  const { properties, additionalProperties, items, default: fallback } = schema as Keywords;
+  if (value === undefined || value === null) return fallback;
+  if (items !== undefined) return (value as readonly unknown[]).map((item) => normalize(items, item));
+  const fields =
+    additionalProperties === undefined
+      ? properties && Object.entries(properties)
+      : Object.keys(value).map((name) => [name, additionalProperties] as const);
+  if (fields === undefined) return value;
+  const record = value as Readonly<Record<string, unknown>>;
+  const entries = fields.map(([name, field]) => [name, normalize(field, record[name])]);
+  return Object.fromEntries(entries.filter(([, field]) => field !== undefined));
 }

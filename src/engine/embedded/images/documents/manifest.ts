@@ -1,7 +1,8 @@
+import type { Static } from 'typebox';
 import { type Digest, parseDigest } from '../digest.ts';
 import { imageError } from '../errors.ts';
 import { MAX_LAYERS } from './image-config.ts';
-import { JsonFields } from './json.ts';
+import { integer, invalidDocument, list, parseDocument, struct, text, texts } from './json.ts';
 import { type Platform, platformName, platformRank } from './platform.ts';
 
 /** The distribution specification asks registries to take 4 MiB. */
@@ -26,6 +27,25 @@ export const ACCEPTED_MANIFESTS: readonly string[] = [
 
 const CONFIG_TYPES: readonly string[] = ['application/vnd.docker.container.image.v1+json', MEDIA_TYPES.ociConfig];
 
+const descriptorSchema = struct({
+  mediaType: text,
+  digest: text,
+  size: integer,
+  urls: texts,
+  platform: struct({ os: text, architecture: text, variant: text }),
+});
+type DescriptorJson = Static<typeof descriptorSchema>;
+
+const manifestSchema = struct({
+  schemaVersion: integer,
+  mediaType: text,
+  config: descriptorSchema,
+  layers: list(descriptorSchema),
+  manifests: list(descriptorSchema),
+});
+
+const invalid = (reason: string) => invalidDocument('the manifest', reason);
+
 /** Points to a blob. */
 export interface Descriptor {
   readonly mediaType: string;
@@ -49,29 +69,28 @@ export type Manifest =
 
 /** Reads a manifest or index; `contentType` is what its carrier says, for documents that don't name their own type. */
 export function parseManifest(bytes: Uint8Array, contentType: string): Manifest {
-  const document = JsonFields.parse(bytes, 'the manifest');
-  const mediaType = document.text('mediaType') || mediaTypeByShape(document, contentType);
-  if (document.integer('schemaVersion') === 1) {
-    throw document.wrong(
+  const document = parseDocument(manifestSchema, bytes, 'the manifest');
+  const { config, layers = [], manifests = [] } = document;
+  const mediaType = document.mediaType || mediaTypeByShape(document, contentType);
+  if (document.schemaVersion === 1) {
+    throw invalid(
       'it has schema version 1, which registries stopped to serve: push the image again with a newer client',
     );
   }
-  if (document.has('manifests') && (document.has('config') || document.has('layers'))) {
-    throw document.wrong('it claims to be an image and an index at once');
+  if (document.manifests && (config || document.layers)) {
+    throw invalid('it claims to be an image and an index at once');
   }
   if (mediaType === MEDIA_TYPES.dockerList || mediaType === MEDIA_TYPES.ociIndex) {
-    return { kind: 'index', mediaType, manifests: (document.objects('manifests') ?? []).map(parseEntry) };
+    return { kind: 'index', mediaType, manifests: manifests.map(parseEntry) };
   }
   if (mediaType !== MEDIA_TYPES.dockerManifest && mediaType !== MEDIA_TYPES.ociManifest) {
-    throw document.wrong(`its type ${JSON.stringify(mediaType)} is not known`);
+    throw invalid(`its type ${JSON.stringify(mediaType)} is not known`);
   }
-  const config = document.object('config');
-  if (config === undefined) throw document.wrong('it has no configuration');
-  const layers = document.objects('layers') ?? [];
-  if (layers.length > MAX_LAYERS) throw document.wrong(`it has more than ${MAX_LAYERS} layers`);
+  if (config === undefined) throw invalid('it has no configuration');
+  if (layers.length > MAX_LAYERS) throw invalid(`it has more than ${MAX_LAYERS} layers`);
   const descriptor = parseDescriptor(config);
   if (!CONFIG_TYPES.includes(descriptor.mediaType)) {
-    throw document.wrong(`it is no container image but ${JSON.stringify(descriptor.mediaType)}`);
+    throw invalid(`it is no container image but ${JSON.stringify(descriptor.mediaType)}`);
   }
   return { kind: 'image', mediaType, config: descriptor, layers: layers.map(parseLayer) };
 }
@@ -91,38 +110,25 @@ export function choosePlatform(entries: readonly ManifestEntry[], platform: Plat
   return best;
 }
 
-function mediaTypeByShape(document: JsonFields, contentType: string): string {
+function mediaTypeByShape(document: Static<typeof manifestSchema>, contentType: string): string {
   const type = contentType.split(';')[0]?.trim() ?? '';
   if (ACCEPTED_MANIFESTS.includes(type)) return type;
-  return document.has('manifests') ? MEDIA_TYPES.ociIndex : document.has('config') ? MEDIA_TYPES.ociManifest : type;
+  return document.manifests ? MEDIA_TYPES.ociIndex : document.config ? MEDIA_TYPES.ociManifest : type;
 }
 
-function parseDescriptor(fields: JsonFields): Descriptor {
-  const sizeBytes = fields.integer('size');
-  if (sizeBytes === undefined || sizeBytes < 0) throw fields.wrong('size is missing');
-  return {
-    mediaType: fields.text('mediaType') ?? '',
-    digest: parseDigest(fields.text('digest') ?? '', 'the manifest'),
-    sizeBytes,
-  };
+function parseDescriptor({ mediaType = '', digest = '', size }: DescriptorJson): Descriptor {
+  if (size === undefined || size < 0) throw invalid('size is missing');
+  return { mediaType, digest: parseDigest(digest, 'the manifest'), sizeBytes: size };
 }
 
-function parseLayer(fields: JsonFields): Descriptor {
+function parseLayer(fields: DescriptorJson): Descriptor {
   const layer = parseDescriptor(fields);
-  if (/foreign|nondistributable/.test(layer.mediaType) && (fields.texts('urls') ?? []).length > 0) {
-    throw fields.wrong('its layers lie outside of the registry (a Windows image)');
+  if (/foreign|nondistributable/.test(layer.mediaType) && (fields.urls ?? []).length > 0) {
+    throw invalid('its layers lie outside of the registry (a Windows image)');
   }
   return layer;
 }
 
-function parseEntry(fields: JsonFields): ManifestEntry {
-  const platform = fields.object('platform');
-  return {
-    ...parseDescriptor(fields),
-    platform: platform && {
-      os: platform.text('os') ?? '',
-      architecture: platform.text('architecture') ?? '',
-      ...(platform.has('variant') ? { variant: platform.text('variant') ?? '' } : {}),
-    },
-  };
+function parseEntry(fields: DescriptorJson): ManifestEntry {
+  return { ...parseDescriptor(fields), platform: fields.platform && { os: '', architecture: '', ...fields.platform } };
 }

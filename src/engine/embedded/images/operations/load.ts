@@ -3,7 +3,7 @@ import type { Clock } from '../../../../base/index.ts';
 import { embeddedError } from '../../errors.ts';
 import { type Digest, hexOf, parseDigest, shortId } from '../digest.ts';
 import { MAX_CONFIG_BYTES, parseImageConfig } from '../documents/image-config.ts';
-import { JsonFields, parseJson } from '../documents/json.ts';
+import { list, parseDocument, struct, text, textMap, texts } from '../documents/json.ts';
 import { choosePlatform, MAX_MANIFEST_BYTES, type Manifest, parseManifest } from '../documents/manifest.ts';
 import type { Platform } from '../documents/platform.ts';
 import { imageError } from '../errors.ts';
@@ -62,30 +62,30 @@ async function describe(files: ArchiveFiles, platform: Platform): Promise<Archiv
   });
 }
 
+const dockerManifestSchema = list(struct({ Config: text, Layers: texts, RepoTags: texts }));
+const ociIndexSchema = struct({ manifests: list(struct({ digest: text, mediaType: text, annotations: textMap })) });
+
 async function describeDocker(files: ArchiveFiles): Promise<ArchivedImage[]> {
-  const document = parseJson(await small(files.require('manifest.json'), 'manifest.json'), 'manifest.json');
-  if (!Array.isArray(document))
-    throw imageError('image-document-invalid', { where: 'manifest.json', why: 'it is not a list' });
-  return document.map((entry: unknown) => {
-    const fields = new JsonFields(entry, 'manifest.json');
-    return {
-      config: files.require(fields.text('Config') ?? ''),
-      layers: (fields.texts('Layers') ?? []).map((name) => files.require(name)),
-      names: (fields.texts('RepoTags') ?? []).map((name) => withDefaultTag(parseReference(name))),
-    };
-  });
+  const bytes = await small(files.require('manifest.json'), 'manifest.json');
+  return parseDocument(dockerManifestSchema, bytes, 'manifest.json').map(
+    ({ Config = '', Layers = [], RepoTags = [] }) => ({
+      config: files.require(Config),
+      layers: Layers.map((name) => files.require(name)),
+      names: RepoTags.map((name) => withDefaultTag(parseReference(name))),
+    }),
+  );
 }
 
 async function describeOci(files: ArchiveFiles, platform: Platform): Promise<ArchivedImage[]> {
-  const index = JsonFields.parse(await small(files.require('index.json'), 'index.json'), 'index.json');
+  const index = parseDocument(ociIndexSchema, await small(files.require('index.json'), 'index.json'), 'index.json');
   const images: ArchivedImage[] = [];
-  for (const entry of index.objects('manifests') ?? []) {
-    const digest = parseDigest(entry.text('digest') ?? '', 'index.json');
-    const manifest = await ociManifest(files, digest, entry.text('mediaType') ?? '', platform);
+  for (const entry of index.manifests ?? []) {
+    const digest = parseDigest(entry.digest ?? '', 'index.json');
+    const manifest = await ociManifest(files, digest, entry.mediaType ?? '', platform);
     images.push({
       config: blobIn(files, manifest.config.digest),
       layers: manifest.layers.map((layer) => blobIn(files, layer.digest)),
-      names: ociNames(entry.map('annotations') ?? {}),
+      names: ociNames(entry.annotations ?? {}),
     });
   }
   return images;

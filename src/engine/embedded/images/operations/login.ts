@@ -1,5 +1,5 @@
-import { JsonFields } from '../documents/json.ts';
-import { credentialsIn } from '../registry/credentials.ts';
+import { readDocument } from '../documents/json.ts';
+import { authConfigSchema, credentialsIn } from '../registry/credentials.ts';
 import { type LoginParts, login } from '../registry/login.ts';
 
 /** The answer of `POST /auth`. */
@@ -11,8 +11,8 @@ export interface LoginAnswer {
 
 /** Checks the credentials in a document of the Engine API's type AuthConfig at the registry that it names. */
 export async function answerLogin(document: object, parts: Omit<LoginParts, 'credentials'>): Promise<LoginAnswer> {
-  const fields = new JsonFields(document, 'the body');
+  const fields = readDocument(authConfigSchema, document, 'the body');
   const credentials = credentialsIn(fields);
-  const identityToken = await login(fields.text('serveraddress') ?? '', { ...parts, credentials });
+  const identityToken = await login(fields.serveraddress ?? '', { ...parts, credentials });
   return { Status: 'Login Succeeded', IdentityToken: identityToken ?? '' };
 }

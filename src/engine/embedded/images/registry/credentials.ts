@@ -1,8 +1,19 @@
-import { JsonFields } from '../documents/json.ts';
+import type { Static } from 'typebox';
+import { parseDocument, struct, text } from '../documents/json.ts';
 import { imageError } from '../errors.ts';
 
 /** Longer ones are no credentials. */
 const MAX_HEADER_CHARACTERS = 64 * 1024;
+
+/** The Engine API's `AuthConfig`. */
+export const authConfigSchema = struct({
+  username: text,
+  password: text,
+  auth: text,
+  identitytoken: text,
+  registrytoken: text,
+  serveraddress: text,
+});
 
 /** What a client sent for a registry; at most one of the three is used. */
 export interface Credentials {
@@ -21,16 +32,16 @@ export function parseCredentials(header: string | undefined): Credentials {
     throw imageError('registry-credentials-invalid', { why: 'they are too long' });
   const json = Buffer.from(header, 'base64').toString('utf8');
   if (json.trim() === '') return {};
-  return credentialsIn(JsonFields.parse(json, 'X-Registry-Auth'));
+  return credentialsIn(parseDocument(authConfigSchema, json, 'X-Registry-Auth'));
 }
 
 /** The credentials in a document of the Engine API's type AuthConfig; empty fields mean none. */
-export function credentialsIn(fields: JsonFields): Credentials {
-  const username = fields.text('username') || undefined;
-  const password = fields.text('password') || undefined;
-  const identityToken = fields.text('identitytoken') || undefined;
-  const registryToken = fields.text('registrytoken') || undefined;
-  const [authName, authPassword] = splitAuth(fields.text('auth'));
+export function credentialsIn(fields: Static<typeof authConfigSchema>): Credentials {
+  const username = fields.username || undefined;
+  const password = fields.password || undefined;
+  const identityToken = fields.identitytoken || undefined;
+  const registryToken = fields.registrytoken || undefined;
+  const [authName, authPassword] = splitAuth(fields.auth);
   const name = username ?? authName;
   const secret = password ?? authPassword;
   return {

@@ -1,4 +1,4 @@
-import { JsonFields } from '../documents/json.ts';
+import { integer, invalidDocument, parseDocument, struct, text } from '../documents/json.ts';
 import { imageError } from '../errors.ts';
 import type { Challenge } from './challenge.ts';
 import { basicAuthorization, type Credentials } from './credentials.ts';
@@ -85,14 +85,17 @@ function requestOf(
   return { method: 'GET', url: realm.href, headers: authorization === undefined ? {} : { authorization } };
 }
 
+const tokenSchema = struct({ token: text, access_token: text, expires_in: integer, refresh_token: text });
+
 function parseToken(body: string): TokenAnswer {
-  const fields = JsonFields.parse(body, "the token server's answer");
-  const token = fields.text('token') || fields.text('access_token');
-  if (!token) throw fields.wrong('it has no token');
+  const where = "the token server's answer";
+  const fields = parseDocument(tokenSchema, body, where);
+  const token = fields.token || fields.access_token;
+  if (!token) throw invalidDocument(where, 'it has no token');
   return {
     kind: 'granted',
     token,
-    seconds: fields.integer('expires_in') || DEFAULT_TOKEN_SECONDS,
-    identityToken: fields.text('refresh_token') || undefined,
+    seconds: fields.expires_in || DEFAULT_TOKEN_SECONDS,
+    identityToken: fields.refresh_token || undefined,
   };
 }

@@ -1,0 +1,168 @@
+// Wire schemas for the model types that RPC messages carry.
+import {
+  balances,
+  type ContainerId,
+  type EndpointSpec,
+  isTunnelPublicKey,
+  meshModes,
+  type NetworkFact,
+  type NetworkId,
+  type NodeDescription,
+  type NodeId,
+  nodeDescriptionSchema,
+  type Payload,
+  type PortConfig,
+  parseCidr,
+  parseTimestamp,
+  portConfigSchema,
+  type ServiceId,
+  type TaskId,
+  type TaskSpec,
+  type TaskState,
+  type TaskStatus,
+  type TaskTemplate,
+  taskStateOrder,
+} from '../../model/index.ts';
+import {
+  bool,
+  count,
+  formatted,
+  integer,
+  list,
+  modelObject,
+  nonEmpty,
+  object,
+  oneOf,
+  plainObject,
+  string,
+  text,
+  typed,
+  union,
+} from './schema.ts';
+
+/** Limits human-readable text such as error messages. Agents truncate theirs to far less. */
+export const MAX_TEXT_CHARACTERS = 16_384;
+/** A node reports at most 128 address ranges. */
+const MAX_RANGES = 1024;
+/** A node reports at most 100 port conflicts. */
+const MAX_PORT_CONFLICTS = 1024;
+
+export const nodeId = string<NodeId>({ minLength: 1 });
+export const taskId = string<TaskId>({ minLength: 1 });
+export const networkId = string<NetworkId>({ minLength: 1 });
+/** Empty for the task of a standalone container. */
+export const serviceId = string<ServiceId>();
+export const shortText = string({ maxLength: MAX_TEXT_CHARACTERS });
+
+/** API clients reject a whole response if one timestamp in it is invalid. */
+const timestamp = formatted('an RFC 3339 timestamp', (value) => parseTimestamp(value) !== undefined);
+const cidr = formatted('an address in CIDR notation', (value) => parseCidr(value) !== undefined);
+/** Other nodes pass these keys to their kernels. */
+const tunnelKeys = list(
+  object({ Slot: oneOf(0, 1), PublicKey: formatted('a WireGuard public key', isTunnelPublicKey) }),
+  2,
+);
+
+export const taskStatus = typed<TaskStatus>(
+  object(
+    { Timestamp: timestamp, State: oneOf(...(Object.keys(taskStateOrder) as TaskState[])), Message: shortText },
+    {
+      Err: shortText,
+      ContainerStatus: object({ ContainerID: string<ContainerId>() }, { PID: integer, ExitCode: integer }),
+      PortStatus: plainObject<NonNullable<TaskStatus['PortStatus']>>(
+        object({}, { Ports: list(modelObject<PortConfig>(portConfigSchema)) }),
+      ),
+      IsFailing: oneOf(true),
+    },
+  ),
+);
+
+const nodeInternal = typed<NonNullable<NodeDescription['Internal']>>(
+  object(
+    {},
+    {
+      DataPath: object({}, { Address: nonEmpty, MTU: count }),
+      Ranges: list(object({ Prefix: cidr, Kind: oneOf('address', 'route'), Interface: text }), MAX_RANGES),
+      ManagerAddr: text,
+      Ruche: object({ Version: shortText, OldestLevel: count, NewestLevel: count }),
+      TunnelKeys: tunnelKeys,
+      KeptPorts: list(text, MAX_PORT_CONFLICTS),
+      LacksNetworks: oneOf(true),
+    },
+  ),
+);
+
+export const nodeDescription = modelObject<NodeDescription>(
+  nodeDescriptionSchema,
+  object({}, { Internal: nodeInternal }),
+);
+
+export const taskTemplate = typed<TaskTemplate>(
+  object(
+    {
+      ServiceID: serviceId,
+      SpecVersion: count,
+      ServiceName: text,
+      Spec: plainObject<TaskSpec>(),
+      Internal: object({ Revision: count }),
+    },
+    {
+      ServiceLabels: plainObject<Readonly<Record<string, string>>>(),
+      EndpointSpec: plainObject<EndpointSpec>(),
+      Credentials: object({ RegistryAuth: text }),
+    },
+  ),
+);
+
+export const payload = typed<Payload>(object({ ID: nonEmpty, Data: text, IsTemplate: bool }));
+
+const publishedPort = object(
+  { Protocol: oneOf('tcp', 'udp', 'sctp'), PublishedPort: count, TargetPort: count, Mode: oneOf(...meshModes) },
+  { Name: text },
+);
+
+export const networkRecord = typed<NetworkFact>(
+  union(
+    'a valid network, node, task or service record',
+    object(
+      {
+        Kind: oneOf('network'),
+        Network: networkId,
+        Name: text,
+        VxlanID: count,
+        DataPathPort: count,
+        Subnets: list(cidr),
+        Internal: bool,
+        Ingress: bool,
+      },
+      { MTU: count, DataPathMTU: count, Encrypted: oneOf(true) },
+    ),
+    object(
+      { Kind: oneOf('node'), Network: networkId, ID: nodeId, Addresses: list(cidr), DataPathAddr: nonEmpty },
+      { DataPathMTU: count, LacksNetworks: oneOf(true), TunnelKeys: tunnelKeys },
+    ),
+    object(
+      {
+        Kind: oneOf('task'),
+        Network: networkId,
+        ID: taskId,
+        NodeID: nodeId,
+        ServiceID: serviceId,
+        Addresses: list(cidr),
+        Interface: count,
+        Slot: count,
+        IsServing: bool,
+      },
+      { Container: text, Names: list(text), NameServers: list(text) },
+    ),
+    object({
+      Kind: oneOf('service'),
+      Network: networkId,
+      ID: string<ServiceId>({ minLength: 1 }),
+      Names: list(text),
+      VirtualIPs: list(cidr),
+      Balance: oneOf(...balances),
+      Ports: list(publishedPort),
+    }),
+  ),
+);
