@@ -1,7 +1,7 @@
 // A swarm of one node on the simulated engine, in a process of its own: what its event loop shows is the daemon's share.
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { noNetwork } from '../../src/agent/index.ts';
-import { apiError, createApi } from '../../src/api/index.ts';
+import { createApi } from '../../src/api/index.ts';
 import { parseConfiguration } from '../../src/daemon/configuration.ts';
 import { createLog } from '../../src/daemon/log.ts';
 import { Measures } from '../../src/daemon/metrics/measures.ts';
@@ -19,12 +19,11 @@ const log = createLog('error');
 const times = { find: 0, pull: 1, create: 0, start: 0, stop: 0, remove: 0, inspect: 0, list: 0 };
 const engine = new SimulatedEngine({ clock, times, startParallelism: 16, behave: () => ({ stopMs: 0 }) });
 engine.addImage('busybox:latest');
-const refuse = () => Promise.reject(apiError('page-not-found'));
 const node: NodeEngine = {
   engine,
   archives: engine,
   network: noNetwork,
-  passage: { takes: () => false, upgrades: () => false, serve: refuse, serveUpgrade: refuse },
+  apiBackend: { handlersFor: () => undefined },
   info: { info: async () => ({}) as never },
   components: [],
   close: async () => undefined,
@@ -40,9 +39,18 @@ const swarm = await SwarmNode.open({ ...system, configuration, version, node, me
 const facts = { gitCommit: '', buildTime: '', kernelVersion: '', arch: 'amd64', runtime: '', components: [] };
 const engineInfo = { ...node.info, version: () => ({ version, ...facts }) };
 const backup = backupPort(swarm, wallClock, random);
-const { passage } = node;
 const { timeRequest } = measures;
-const api = createApi({ clock, random, log, swarm, logs: swarm, backup, engineInfo, passage, timeRequest });
+const api = createApi({
+  clock,
+  random,
+  log,
+  swarm,
+  logs: swarm,
+  backup,
+  engineInfo,
+  engine: node.apiBackend,
+  timeRequest,
+});
 await api.listen({ kind: 'unix', path: socket });
 
 const delay = monitorEventLoopDelay({ resolution: 1 });

@@ -1,26 +1,13 @@
 import type { Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { type ApiListener, bind, secureListener } from './http/listeners.ts';
+import { type ApiListener, bind, checkOrigin, secureListener } from './http/listeners.ts';
+import { measureLatency, type Pipeline } from './http/pipeline.ts';
 import { standardHeaders } from './http/response-writer.ts';
 import { Router } from './http/router.ts';
 import { createHttpServer } from './http/server.ts';
 import type { ApiPorts } from './ports.ts';
-import { backupRoutes } from './swarm/backup.ts';
-import { swarmRoutes } from './swarm/cluster/routes.ts';
+import { routeTable } from './routes.ts';
 import { EventJournal } from './swarm/events/journal.ts';
-import { eventRoutes } from './swarm/events/routes.ts';
-import { logRoutes } from './swarm/logs/routes.ts';
-import { networkRoutes } from './swarm/networks/routes.ts';
-import { nodeRoutes } from './swarm/nodes.ts';
-import { pingRoutes } from './swarm/ping.ts';
-import { placementRoutes } from './swarm/placement.ts';
-import { pluginRoutes } from './swarm/plugins.ts';
-import { storedDataRoutes } from './swarm/secrets-and-configs.ts';
-import { serviceRoutes } from './swarm/services/routes.ts';
-import { infoRoutes } from './swarm/system.ts';
-import { taskRoutes } from './swarm/tasks.ts';
-import { unbuiltRoutes } from './swarm/unsupported.ts';
-import { versionRoutes } from './swarm/version.ts';
 
 /** Answers that are under way have this long to end when the API stops; then they are cut off. */
 const STOP_GRACE_MS = 5_000;
@@ -36,40 +23,26 @@ export interface Api {
   close(graceMs?: number): Promise<void>;
 }
 
-export function createApi(ports: ApiPorts): Api {
+/** @param createRoutes Tests pass a wrapper around the route table to observe which handlers are called. */
+export function createApi(ports: ApiPorts, createRoutes = routeTable): Api {
   const journal = new EventJournal(ports);
   const stopping = new AbortController();
-  const router = new Router([
-    ...pingRoutes(ports),
-    ...versionRoutes(ports),
-    ...infoRoutes(ports),
-    ...eventRoutes(journal),
-    ...swarmRoutes(ports),
-    ...backupRoutes(ports),
-    ...nodeRoutes(ports),
-    ...serviceRoutes(ports),
-    ...taskRoutes(ports),
-    ...placementRoutes(ports),
-    ...logRoutes(ports),
-    ...storedDataRoutes(ports),
-    ...networkRoutes(ports),
-  ]);
-  const fallback = new Router([...pluginRoutes, ...unbuiltRoutes()]);
+  const pipeline: Pipeline = {
+    router: new Router(createRoutes(ports, journal)),
+    middleware: [
+      ...(ports.middleware ?? []),
+      checkOrigin,
+      ...(ports.timeRequest ? [measureLatency(ports.timeRequest)] : []),
+    ],
+    log: ports.log,
+    stopping: stopping.signal,
+  };
   const standard = standardHeaders(ports.engineInfo.version().version);
   const served: Array<{ readonly server: Server; readonly unbind: () => Promise<void> }> = [];
 
   return {
     async listen(listener) {
-      const server = createHttpServer({
-        router,
-        fallback,
-        log: ports.log,
-        standard,
-        stopping: stopping.signal,
-        ...(ports.passage && { passage: ports.passage }),
-        ...(ports.timeRequest && { timeRequest: ports.timeRequest }),
-        ...secureListener(listener),
-      });
+      const server = createHttpServer({ ...pipeline, standard, transport: secureListener(listener) });
       served.push({ server, unbind: await bind(server, listener) });
       return addressOf(server, listener);
     },

@@ -1,9 +1,8 @@
 /**
- * The Docker Engine API over HTTP as Swarm mode answers it: one file per resource under resources/, HTTP itself under http/.
- * - Knows store views, `update`, the model and its ports; never raft, wal, rpc.
- * - Announces 1.24 to 1.51 whatever the engine below; container and image calls go to the `EnginePassage`.
- * - Every body, queue and wait is bounded; lists stream in slices; errors are `{"message"}` by one table of kinds.
- * - What exists in Docker but is not built is refused 501 by name, never ignored.
+ * The Docker Engine API, versions 1.24 to 1.51, as Swarm mode serves it.
+ * - `http/` has the server and the request pipeline. `routes.ts` is the route table.
+ * - `swarm/` handles the cluster endpoints. `engine/` (embedded engine) and `proxy/` (Docker Engine) handle the engine endpoints.
+ * - Every body, queue and wait is bounded. Docker features that Ruche lacks fail with 501 and are never ignored.
  */
 export { type Api, createApi } from './api.ts';
 export { apiError } from './errors.ts';
@@ -15,13 +14,12 @@ export type {
   ApiLog,
   ApiPorts,
   BackupPort,
+  EngineBackend,
   EngineInfo,
   EngineInfoPort,
-  EnginePassage,
   HostPort,
   LogsPort,
   ManagerPort,
-  PassageRequest,
   Place,
   ResolvedInit,
   ResolvedJoin,

@@ -1,5 +1,3 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { Duplex } from 'node:stream';
 import type { Cancel, Clock, Instant, Random } from '../base/index.ts';
 import type { ContainerLogOptions, ContainerLogRecord } from '../engine/index.ts';
 import type {
@@ -13,6 +11,9 @@ import type {
   Task,
 } from '../model/index.ts';
 import type { Commit, Outcome, Transaction, View } from '../store/index.ts';
+import type { EngineEndpoint, EngineEndpointInfo } from './engine-routes.ts';
+import type { Middleware } from './http/pipeline.ts';
+import type { RouteHandlers } from './http/route.ts';
 
 /** The cluster's state as a manager holds it, and the one way to change it. Present only while this node is a working manager. */
 export interface ManagerPort {
@@ -174,33 +175,10 @@ export interface ApiEvent {
   readonly from?: string;
 }
 
-/** A request that the passage may answer, with the version prefix taken off and the version checked. */
-export interface PassageRequest {
-  readonly request: IncomingMessage;
-  readonly method: string;
-  /** Decoded path without version prefix, e.g. `/containers/json`. */
-  readonly path: string;
-  /** Path and query as sent, without version prefix. */
-  readonly rawPath: string;
-  readonly query: URLSearchParams;
-  /** Minor of the API version that the client speaks: 24 … 51. */
-  readonly apiMinor: number;
-  /** Aborted when the client goes away or the server stops. */
-  readonly signal: AbortSignal;
-}
-
-/**
- * The container and image endpoints: handed over to a Docker Engine, or served on the embedded one. Asked for every request that no
- * route of the API's own takes. Answers through `response` (headers that every answer carries are set already) and closes it.
- */
-export interface EnginePassage {
-  /** Whether `serve` takes this request; a request that nobody takes is answered 404 `page not found`. */
-  takes(method: string, path: string): boolean;
-  serve(request: PassageRequest, response: ServerResponse): Promise<void>;
-  /** Whether a request of this kind with an `Upgrade` header becomes a raw stream (attach, exec start, session). */
-  upgrades(method: string, path: string): boolean;
-  /** Takes over the connection: writes the status line itself. `body` is the request's body, `head` what was read beyond it. */
-  serveUpgrade(request: PassageRequest, body: Buffer, socket: Duplex, head: Buffer): Promise<void>;
+/** Implements the container, image and volume endpoints: either the embedded engine or a proxy to a Docker Engine. */
+export interface EngineBackend {
+  /** Called once per endpoint when the route table is built. An endpoint without handlers responds with 501. */
+  handlersFor(endpoint: EngineEndpoint, info: EngineEndpointInfo): RouteHandlers | undefined;
   /** Answers a question about the networks of the machine's own engine, in the Engine API's shape; rejects with its refusal. */
   askNetworks?(question: NetworkQuestion): Promise<unknown>;
 }
@@ -239,7 +217,9 @@ export interface ApiPorts {
   readonly logs: LogsPort;
   readonly backup: BackupPort;
   readonly engineInfo: EngineInfoPort;
-  readonly passage?: EnginePassage;
+  readonly engine?: EngineBackend;
+  /** Runs for every request, before the built-in middleware. */
+  readonly middleware?: readonly Middleware[];
   /** The networks of the swarm in which this node has addresses of its own, as it was told. */
   readonly nodeEnds?: (() => readonly NodeEnd[]) | undefined;
   readonly timeRequest?: TimeRequest;

@@ -142,7 +142,7 @@ async function start(
         components: node.components,
       }),
     },
-    passage: node.passage,
+    engine: node.apiBackend,
     nodeEnds: node.network.status.nodeEndpoints,
     timeRequest: measures.timeRequest,
   });

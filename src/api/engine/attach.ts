@@ -3,25 +3,17 @@ import { apiError } from '../errors.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { flag } from '../http/query.ts';
 import { streamContentType } from '../http/raw-stream.ts';
-import type { Answer } from '../http/response.ts';
-import type { Route } from '../http/router.ts';
+import type { ApiResponse } from '../http/response.ts';
 import { areDetachKeys } from './detach-keys.ts';
-import { processOutput } from './hijack.ts';
-
-/** An attachment to a container, as a client asks for it. */
-export interface Attachment {
-  readonly stream: ProcessStream;
-  /** Not framed, for there is a terminal. */
-  readonly isRaw: boolean;
-}
+import { hijack, processOutput } from './hijack.ts';
 
 /** Attaches as the query says. Refuses keys that are none before it looks for the container, as Docker does. */
-export async function attach(
+async function attach(
   engine: LocalEngine,
-  id: string,
-  query: URLSearchParams,
-  signal: AbortSignal,
-): Promise<Attachment> {
+  exchange: Exchange,
+): Promise<{ readonly stream: ProcessStream; readonly isRaw: boolean }> {
+  const { query, signal } = exchange;
+  const id = exchange.param('id');
   const keys = query.get('detachKeys') ?? '';
   if (keys !== '' && !areDetachKeys(keys)) throw apiError('container-detach-keys-invalid', { keys });
   const found = await engine.inspectContainer(id, signal);
@@ -37,24 +29,19 @@ export async function attach(
   return { stream, isRaw: found.Config.Tty === true };
 }
 
-/** Attaching without an upgrade, as by hand with curl: the body is the input, the answer the output. With one: `passage.ts`. */
-export function attachRoutes(engine: LocalEngine): readonly Route[] {
-  return [
-    {
-      method: 'POST',
-      path: '/containers/{id}/attach',
-      deadline: 'unbounded',
-      handle: async (exchange) => plain(engine, exchange),
-    },
-  ];
+/** Attaches over an upgraded connection, as the docker CLI does. */
+export async function attachUpgraded(engine: LocalEngine, exchange: Exchange): Promise<ApiResponse> {
+  const { stream, isRaw } = await attach(engine, exchange);
+  return hijack(stream, isRaw, exchange.apiMinor);
 }
 
-async function plain(engine: LocalEngine, exchange: Exchange): Promise<Answer> {
-  const { request, query, apiMinor } = exchange;
-  const { stream, isRaw } = await attach(engine, exchange.param('id'), query, exchange.signal);
-  const hasBody = request.headers['transfer-encoding'] !== undefined || Number(request.headers['content-length']) > 0;
-  // What the process reads no more goes nowhere; its output is what the client waits for.
-  if (hasBody && flag(query, 'stdin')) feed(stream, request).catch(() => request.resume());
+/** Attaches without an upgrade, as curl does. The request body is the input and the response body is the output. */
+export async function attachStreaming(engine: LocalEngine, exchange: Exchange): Promise<ApiResponse> {
+  const { query, apiMinor } = exchange;
+  const { stream, isRaw } = await attach(engine, exchange);
+  const input = exchange.bodyStream();
+  // If the process stops reading, the remaining input is discarded so that the client still receives the output.
+  if (exchange.hasBody && flag(query, 'stdin')) feed(stream, input).catch(() => input.resume());
   const contentType = streamContentType(isRaw, apiMinor);
   return { kind: 'stream', status: 200, contentType, chunks: processOutput(stream, isRaw) };
 }

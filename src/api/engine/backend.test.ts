@@ -12,10 +12,11 @@ import {
   type LocalEngine,
 } from '../../engine/index.ts';
 import type { ContainerId } from '../../model/index.ts';
+import { engineRoutes } from '../engine-routes.ts';
 import { apiError } from '../errors.ts';
 import { Router } from '../http/router.ts';
 import { createHttpServer, type HttpOptions } from '../http/server.ts';
-import { createLocalPassage } from './backend.ts';
+import { createEmbeddedBackend } from './backend.ts';
 import type { LocalImages } from './local-images.ts';
 
 type Server = ReturnType<typeof createServer>;
@@ -67,13 +68,16 @@ function engine(parts: Partial<LocalEngine>): LocalEngine {
 
 async function serve(parts: { containers?: Partial<LocalEngine>; images?: Partial<LocalImages> }): Promise<number> {
   const log = { warn: () => undefined, error: () => undefined };
+  const configNetworks = { all: [], change: async () => undefined };
+  const backend = createEmbeddedBackend(
+    engine(parts.containers ?? {}),
+    (parts.images ?? {}) as LocalImages,
+    configNetworks,
+  );
   const options: HttpOptions = {
-    router: new Router([]),
-    fallback: new Router([]),
-    passage: createLocalPassage(engine(parts.containers ?? {}), (parts.images ?? {}) as LocalImages, {
-      all: [],
-      change: async () => undefined,
-    }),
+    router: new Router(engineRoutes(backend)),
+    middleware: [],
+    transport: { kind: 'tcp' },
     log,
     standard: { 'Api-Version': '1.51' },
     stopping: stopping.signal,

@@ -1,13 +1,13 @@
 import { type ContainerInspect, engineError, type LocalEngine } from '../../engine/index.ts';
 import { type ContainerId, containerCreateSchema, SERVICE_NAME_LABEL, TASK_ID_LABEL } from '../../model/index.ts';
+import type { EngineHandlers } from '../engine-routes.ts';
 import { apiError } from '../errors.ts';
-import { readDocument } from '../http/body.ts';
-import { type Exchange, MAX_SPEC_BYTES } from '../http/exchange.ts';
+import { MAX_SPEC_BYTES, readDocument } from '../http/body.ts';
+import type { Exchange } from '../http/exchange.ts';
 import { parseFilters } from '../http/filters.ts';
 import { flag } from '../http/query.ts';
 import { streamContentType } from '../http/raw-stream.ts';
-import { type Answer, empty, encodeJson, json } from '../http/response.ts';
-import type { Route } from '../http/router.ts';
+import { type ApiResponse, empty, encodeJson, json } from '../http/response.ts';
 import { parseLogRequest } from '../swarm/logs/log-options.ts';
 import { containerLogFrames } from './container-log-frames.ts';
 import { ContainerSizes } from './container-sizes.ts';
@@ -23,86 +23,34 @@ const MAX_TIMER_MS = 2 ** 31 - 1;
 const UNLIMITED_GRACE_MS = 365 * 24 * 3_600_000;
 
 /** Container endpoints on the daemon's own engine, but for attach and exec. */
-export function containerRoutes(engine: LocalEngine, images: LocalImages): readonly Route[] {
+export function containerHandlers(engine: LocalEngine, images: LocalImages): EngineHandlers {
   const sizes = new ContainerSizes(engine, images);
-  return [
-    {
-      method: 'GET',
-      path: '/containers/json',
-      // Sizes take as long as there are files.
-      deadline: 'unbounded',
-      handle: async (exchange) => json(await listed(engine, sizes, exchange)),
+  return {
+    'GET /containers/json': async (exchange) => json(await listed(engine, sizes, exchange)),
+    'GET /containers/{id}/json': async (exchange) => json(await inspectWithSize(engine, sizes, exchange)),
+    'GET /containers/{id}/top': async (exchange) =>
+      json(await engine.containerTop(idOf(engine, exchange), exchange.query.get('ps_args') ?? '')),
+    'POST /containers/create': (exchange) => create(engine, images, exchange),
+    'POST /containers/{id}/start': (exchange) => start(engine, exchange),
+    'POST /containers/{id}/stop': async (exchange) => ((await stop(engine, exchange)) ? empty(204) : empty(304)),
+    'POST /containers/{id}/restart': (exchange) => restart(engine, exchange),
+    'POST /containers/{id}/kill': (exchange) => kill(engine, exchange),
+    'POST /containers/{id}/pause': (exchange) => pause(engine, exchange),
+    'POST /containers/{id}/unpause': (exchange) => unpause(engine, exchange),
+    'POST /containers/{id}/rename': async (exchange) => {
+      await engine.renameContainer(idOf(engine, exchange), exchange.query.get('name') ?? '');
+      return empty(204);
     },
-    {
-      method: 'GET',
-      path: '/containers/{id}/json',
-      deadline: 'unbounded',
-      handle: async (exchange) => json(await inspectWithSize(engine, sizes, exchange)),
+    'DELETE /containers/{id}': (exchange) => remove(engine, exchange),
+    'POST /containers/{id}/wait': (exchange) => wait(engine, exchange),
+    'GET /containers/{id}/logs': (exchange) => logs(engine, exchange),
+    'GET /containers/{id}/stats': (exchange) => stats(engine, exchange),
+    'POST /containers/{id}/resize': async (exchange) => {
+      const { rows, columns } = terminalSize(exchange.query);
+      await engine.resizeContainer(idOf(engine, exchange), rows, columns);
+      return empty();
     },
-    {
-      method: 'GET',
-      path: '/containers/{id}/top',
-      handle: async (exchange) =>
-        json(await engine.containerTop(idOf(engine, exchange), exchange.query.get('ps_args') ?? '')),
-    },
-    { method: 'POST', path: '/containers/create', handle: (exchange) => create(engine, images, exchange) },
-    { method: 'POST', path: '/containers/{id}/start', handle: (exchange) => start(engine, exchange) },
-    {
-      method: 'POST',
-      path: '/containers/{id}/stop',
-      deadline: 'unbounded',
-      handle: async (exchange) => ((await stop(engine, exchange)) ? empty(204) : empty(304)),
-    },
-    {
-      method: 'POST',
-      path: '/containers/{id}/restart',
-      deadline: 'unbounded',
-      handle: (exchange) => restart(engine, exchange),
-    },
-    {
-      method: 'POST',
-      path: '/containers/{id}/kill',
-      handle: (exchange) => kill(engine, exchange),
-    },
-    { method: 'POST', path: '/containers/{id}/pause', handle: (exchange) => pause(engine, exchange) },
-    { method: 'POST', path: '/containers/{id}/unpause', handle: (exchange) => unpause(engine, exchange) },
-    {
-      method: 'POST',
-      path: '/containers/{id}/rename',
-      handle: async (exchange) => {
-        await engine.renameContainer(idOf(engine, exchange), exchange.query.get('name') ?? '');
-        return empty(204);
-      },
-    },
-    { method: 'DELETE', path: '/containers/{id}', handle: (exchange) => remove(engine, exchange) },
-    {
-      method: 'POST',
-      path: '/containers/{id}/wait',
-      deadline: 'unbounded',
-      handle: (exchange) => wait(engine, exchange),
-    },
-    {
-      method: 'GET',
-      path: '/containers/{id}/logs',
-      deadline: 'unbounded',
-      handle: (exchange) => logs(engine, exchange),
-    },
-    {
-      method: 'GET',
-      path: '/containers/{id}/stats',
-      deadline: 'unbounded',
-      handle: (exchange) => stats(engine, exchange),
-    },
-    {
-      method: 'POST',
-      path: '/containers/{id}/resize',
-      handle: async (exchange) => {
-        const { rows, columns } = terminalSize(exchange.query);
-        await engine.resizeContainer(idOf(engine, exchange), rows, columns);
-        return empty();
-      },
-    },
-  ];
+  };
 }
 
 const idOf = (engine: LocalEngine, exchange: Exchange): ContainerId => engine.findContainer(exchange.param('id'));
@@ -139,7 +87,7 @@ async function create(
   engine: LocalEngine,
   images: Pick<LocalImages, 'requirePlatform'>,
   exchange: Exchange,
-): Promise<Answer> {
+): Promise<ApiResponse> {
   const { Image = '', StopTimeout, ...body } = await readDocument(exchange, containerCreateSchema, MAX_SPEC_BYTES);
   if (Image === '') throw apiError('container-without-image');
   const platform = exchange.query.get('platform') ?? '';
@@ -152,17 +100,17 @@ async function create(
   return json({ Id, Warnings: hasLoopbackAlone ? [LOOPBACK_ALONE] : [] }, 201);
 }
 
-async function pause(engine: LocalEngine, exchange: Exchange): Promise<Answer> {
+async function pause(engine: LocalEngine, exchange: Exchange): Promise<ApiResponse> {
   await engine.pauseContainer(idOf(engine, exchange));
   return empty(204);
 }
 
-async function unpause(engine: LocalEngine, exchange: Exchange): Promise<Answer> {
+async function unpause(engine: LocalEngine, exchange: Exchange): Promise<ApiResponse> {
   await engine.unpauseContainer(idOf(engine, exchange));
   return empty(204);
 }
 
-async function start(engine: LocalEngine, exchange: Exchange): Promise<Answer> {
+async function start(engine: LocalEngine, exchange: Exchange): Promise<ApiResponse> {
   const found = await inspect(engine, exchange);
   if (found.State.Paused) throw engineError('container-paused', { name: found.Name.replace(/^\//, '') });
   if (found.State.Running) return empty(304);
@@ -175,7 +123,7 @@ async function start(engine: LocalEngine, exchange: Exchange): Promise<Answer> {
  * A task runs once: when its container ends, the task does, and its service starts another. A restart of such a container is the end
  * of this one. Swarm starts it again all the same, beside the one that takes its place, and forgets it there.
  */
-async function restart(engine: LocalEngine, exchange: Exchange): Promise<Answer> {
+async function restart(engine: LocalEngine, exchange: Exchange): Promise<ApiResponse> {
   const found = await inspect(engine, exchange);
   refuseOver(found);
   const graceMs = graceOf(found, exchange);
@@ -195,7 +143,7 @@ function refuseOver(found: ContainerInspect): void {
 }
 
 /** As in Docker, who kills hears of it when the container has ended; other signals are only sent. */
-async function kill(engine: LocalEngine, exchange: Exchange): Promise<Answer> {
+async function kill(engine: LocalEngine, exchange: Exchange): Promise<ApiResponse> {
   const id = idOf(engine, exchange);
   const name = exchange.query.get('signal') || 'KILL';
   await engine.killContainer(id, name);
@@ -235,7 +183,7 @@ function graceMsOf(seconds: number): number {
   return seconds < 0 ? UNLIMITED_GRACE_MS : seconds * 1000;
 }
 
-async function remove(engine: LocalEngine, exchange: Exchange): Promise<Answer> {
+async function remove(engine: LocalEngine, exchange: Exchange): Promise<ApiResponse> {
   const { Id, Name, State } = await inspect(engine, exchange);
   if (State.Running && !flag(exchange.query, 'force')) throw apiError('container-runs', { name: Name });
   if (!flag(exchange.query, 'v')) await engine.keepVolumes(Id);
@@ -243,7 +191,7 @@ async function remove(engine: LocalEngine, exchange: Exchange): Promise<Answer> 
   return empty(204);
 }
 
-async function wait(engine: LocalEngine, exchange: Exchange): Promise<Answer> {
+async function wait(engine: LocalEngine, exchange: Exchange): Promise<ApiResponse> {
   const condition = exchange.query.get('condition') || 'not-running';
   if (condition !== 'not-running' && condition !== 'next-exit' && condition !== 'removed') {
     throw apiError('invalid-wait-condition', { condition });
@@ -257,7 +205,7 @@ async function* waitBody(status: Promise<number>): AsyncGenerator<string> {
   yield `${JSON.stringify({ StatusCode: await status })}\n`;
 }
 
-async function logs(engine: LocalEngine, exchange: Exchange): Promise<Answer> {
+async function logs(engine: LocalEngine, exchange: Exchange): Promise<ApiResponse> {
   const request = parseLogRequest(exchange.query);
   const { Id, Config } = await inspect(engine, exchange);
   const isRaw = Config.Tty === true;
@@ -277,7 +225,7 @@ type Sample = Readonly<Record<string, unknown>>;
  * One sample, or one a second as long as the client reads. Each carries the counters of the one before: clients take the use of
  * processors from the difference. A single one waits for that too, unless `one-shot` says not to.
  */
-async function stats(engine: LocalEngine, exchange: Exchange): Promise<Answer> {
+async function stats(engine: LocalEngine, exchange: Exchange): Promise<ApiResponse> {
   const { query, signal } = exchange;
   const id = idOf(engine, exchange);
   const isOn = (name: string, byDefault: boolean): boolean => (query.has(name) ? flag(query, name) : byDefault);

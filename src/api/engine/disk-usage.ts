@@ -1,8 +1,8 @@
 import type { LocalEngine } from '../../engine/index.ts';
+import type { EngineHandlers } from '../engine-routes.ts';
 import { apiError } from '../errors.ts';
 import { parseFilters } from '../http/filters.ts';
 import { json } from '../http/response.ts';
-import type { Route } from '../http/router.ts';
 import { ContainerSizes } from './container-sizes.ts';
 import { withVirtualSize } from './images.ts';
 import type { LocalImages } from './local-images.ts';
@@ -14,29 +14,16 @@ type Part = (typeof parts)[number];
 const PARTS_BY_TYPE = 42;
 
 /** What lies on the disk, and taking away containers that have ended. */
-export function diskUsageRoutes(engine: LocalEngine, images: LocalImages): readonly Route[] {
+export function diskUsageHandlers(engine: LocalEngine, images: LocalImages): EngineHandlers {
   const usage = new DiskUsage(engine, images);
-  return [
-    {
-      method: 'GET',
-      path: '/system/df',
-      deadline: 'unbounded',
-      handle: async ({ query, apiMinor }) =>
-        json(await usage.answer(apiMinor < PARTS_BY_TYPE ? parts : askedParts(query), apiMinor)),
-    },
-    {
-      method: 'POST',
-      path: '/containers/prune',
-      deadline: 'unbounded',
-      handle: async ({ query, signal }) => json(await engine.pruneContainers(parseFilters(query), signal)),
-    },
-    {
-      method: 'POST',
-      path: '/build/prune',
-      // Nothing is built here, so that nothing is cached; `docker system prune` asks on its way.
-      handle: () => json({ CachesDeleted: null, SpaceReclaimed: 0 }),
-    },
-  ];
+  return {
+    'GET /system/df': async ({ query, apiMinor }) =>
+      json(await usage.answer(apiMinor < PARTS_BY_TYPE ? parts : askedParts(query), apiMinor)),
+    'POST /containers/prune': async ({ query, signal }) =>
+      json(await engine.pruneContainers(parseFilters(query), signal)),
+    // Nothing is built here, so that nothing is cached; `docker system prune` asks on its way.
+    'POST /build/prune': () => json({ CachesDeleted: null, SpaceReclaimed: 0 }),
+  };
 }
 
 function askedParts(query: URLSearchParams): readonly Part[] {

@@ -1,58 +1,41 @@
 import type { ExecCreate, ExecId, LocalEngine } from '../../engine/index.ts';
 import { execCreateSchema } from '../../model/index.ts';
+import type { EngineHandlers } from '../engine-routes.ts';
 import { apiError } from '../errors.ts';
-import { readDocument } from '../http/body.ts';
-import { type Exchange, MAX_SPEC_BYTES } from '../http/exchange.ts';
-import { type Answer, empty, json } from '../http/response.ts';
-import type { Route } from '../http/router.ts';
+import { MAX_SPEC_BYTES, readDocument } from '../http/body.ts';
+import type { Exchange } from '../http/exchange.ts';
+import { type ApiResponse, empty, json } from '../http/response.ts';
 import { terminalSize } from './containers.ts';
 import { areDetachKeys } from './detach-keys.ts';
-import { processOutput } from './hijack.ts';
+import { hijack, processOutput } from './hijack.ts';
 import { readObject } from './request-body.ts';
 
-/** Endpoints of processes that are started in a running container. A start with an upgrade is in `streams.ts`. */
-export function execRoutes(engine: LocalEngine): readonly Route[] {
-  return [
-    {
-      method: 'POST',
-      path: '/containers/{id}/exec',
-      handle: async (exchange) => {
-        const create = await readExecCreate(exchange);
-        const container = engine.findContainer(exchange.param('id'));
-        return json({ Id: await engine.createExec(container, create, exchange.signal) }, 201);
-      },
+/** Endpoints of processes that are started in a running container. */
+export function execHandlers(engine: LocalEngine): EngineHandlers {
+  return {
+    'POST /containers/{id}/exec': async (exchange) => {
+      const create = await readExecCreate(exchange);
+      const container = engine.findContainer(exchange.param('id'));
+      return json({ Id: await engine.createExec(container, create, exchange.signal) }, 201);
     },
-    {
-      method: 'GET',
-      path: '/exec/{id}/json',
-      handle: async (exchange) => {
-        const found = engine.inspectExec(execIdOf(exchange));
-        if (found === undefined) throw apiError('api-no-such-exec', { id: exchange.param('id') });
-        return json(found);
-      },
+    'GET /exec/{id}/json': async (exchange) => {
+      const found = engine.inspectExec(execIdOf(exchange));
+      if (found === undefined) throw apiError('api-no-such-exec', { id: exchange.param('id') });
+      return json(found);
     },
-    {
-      method: 'POST',
-      path: '/exec/{id}/resize',
-      handle: async (exchange) => {
-        const { rows, columns } = terminalSize(exchange.query);
-        await engine.resizeExec(execIdOf(exchange), rows, columns);
-        return empty();
-      },
+    'POST /exec/{id}/resize': async (exchange) => {
+      const { rows, columns } = terminalSize(exchange.query);
+      await engine.resizeExec(execIdOf(exchange), rows, columns);
+      return empty();
     },
-    {
-      method: 'POST',
-      path: '/exec/{id}/start',
-      deadline: 'unbounded',
-      handle: (exchange) => start(engine, exchange),
-    },
-  ];
+    'POST /exec/{id}/start': (exchange) => start(engine, exchange),
+  };
 }
 
 const execIdOf = (exchange: Exchange): ExecId => exchange.param('id') as ExecId;
 
 /** A start without upgrade: detached, or with the output as the answer's body and no input. */
-async function start(engine: LocalEngine, exchange: Exchange): Promise<Answer> {
+async function start(engine: LocalEngine, exchange: Exchange): Promise<ApiResponse> {
   const options = readExecStart(readObject(await exchange.readBody(MAX_SPEC_BYTES)));
   const id = execIdOf(exchange);
   if (options.detach) {
@@ -69,8 +52,20 @@ async function start(engine: LocalEngine, exchange: Exchange): Promise<Answer> {
   };
 }
 
+/** Starts the process on an upgraded connection, as the docker CLI does. */
+export async function startExecUpgraded(engine: LocalEngine, exchange: Exchange, body: Buffer): Promise<ApiResponse> {
+  const { size, tty } = readExecStart(readObject(body));
+  const stream = await engine.startExec(execIdOf(exchange), exchange.signal);
+  try {
+    if (size !== undefined) await stream.resize(size.rows, size.columns);
+  } catch {
+    // The process has already exited and its terminal is closed. The client must still receive its output.
+  }
+  return hijack(stream, tty, exchange.apiMinor);
+}
+
 /** What `POST /exec/{id}/start` asks for. */
-export function readExecStart(body: Record<string, unknown>): {
+function readExecStart(body: Record<string, unknown>): {
   readonly detach: boolean;
   readonly tty: boolean;
   readonly size?: { readonly rows: number; readonly columns: number };

@@ -1,6 +1,7 @@
 import type { Duplex } from 'node:stream';
 import type { ExecStream, ProcessStream } from '../../engine/index.ts';
-import { frame } from '../http/raw-stream.ts';
+import { frame, streamContentType } from '../http/raw-stream.ts';
+import type { ApiResponse } from '../http/response.ts';
 import { drained } from '../http/response-writer.ts';
 
 /** How soon a client that closed both halves at once is found gone while nothing is written to it, ms. */
@@ -17,6 +18,17 @@ export async function* processOutput(stream: ProcessStream | ExecStream, isRaw: 
   } finally {
     stream.close();
   }
+}
+
+/** Returns the response that connects the client's socket to a process. `isRaw` is true for a terminal, whose output has no frames. */
+export function hijack(stream: ProcessStream, isRaw: boolean, apiMinor: number): ApiResponse {
+  return {
+    kind: 'upgrade',
+    status: 101,
+    statusText: 'UPGRADED',
+    headers: { 'Content-Type': streamContentType(isRaw, apiMinor), Connection: 'Upgrade', Upgrade: 'tcp' },
+    takeOver: (socket, head) => joinConnection(stream, { socket, head, isRaw }),
+  };
 }
 
 /**

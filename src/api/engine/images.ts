@@ -1,82 +1,45 @@
 import { baseError, messageOf } from '../../base/index.ts';
+import type { EngineHandlers } from '../engine-routes.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { parseFilters } from '../http/filters.ts';
 import { flag } from '../http/query.ts';
-import { type Answer, empty, encodeJson, json } from '../http/response.ts';
-import type { Route } from '../http/router.ts';
+import { type ApiResponse, empty, encodeJson, json } from '../http/response.ts';
 import { begun } from './begun.ts';
 import type { Document, LocalImages } from './local-images.ts';
+import { readObject } from './request-body.ts';
 
-/** Image endpoints on the daemon's own engine. Names contain slashes, so the longer patterns come first. */
-export function imageRoutes(images: LocalImages): readonly Route[] {
-  return [
-    {
-      method: 'GET',
-      path: '/images/json',
-      handle: ({ query, apiMinor }) =>
-        json(images.list(parseFilters(query)).map((image) => withVirtualSize(image, apiMinor))),
+/** The body of `docker login` holds a user name, a password and tokens, which can be several KiB long. */
+const MAX_AUTH_BYTES = 256 * 1024;
+
+/** Image endpoints on the daemon's own engine. */
+export function imageHandlers(images: LocalImages): EngineHandlers {
+  return {
+    'GET /images/json': ({ query, apiMinor }) =>
+      json(images.list(parseFilters(query)).map((image) => withVirtualSize(image, apiMinor))),
+    'POST /images/create': (exchange) => create(images, exchange),
+    'POST /images/load': (exchange) =>
+      progress(images.load(exchange.bodyStream(), { quiet: flag(exchange.query, 'quiet'), signal: exchange.signal })),
+    'GET /images/get': (exchange) => archive(images.save(exchange.query.getAll('names'), exchange.signal)),
+    'GET /images/{name:.*}/get': (exchange) => archive(images.save([exchange.param('name')], exchange.signal)),
+    'POST /images/prune': async ({ query }) => json(await images.prune(parseFilters(query))),
+    'GET /images/{name:.*}/json': (exchange) =>
+      json(withVirtualSize(images.inspect(exchange.param('name')), exchange.apiMinor)),
+    'GET /images/{name:.*}/history': (exchange) => json(images.history(exchange.param('name'))),
+    'POST /images/{name:.*}/tag': async (exchange) => {
+      const tag = exchange.query.get('tag') ?? '';
+      const repository = exchange.query.get('repo') ?? '';
+      await images.tag(exchange.param('name'), tag === '' ? repository : `${repository}:${tag}`);
+      return empty(201);
     },
-    { method: 'POST', path: '/images/create', deadline: 'unbounded', handle: (exchange) => create(images, exchange) },
-    {
-      method: 'POST',
-      path: '/images/load',
-      deadline: 'unbounded',
-      handle: (exchange) =>
-        progress(images.load(exchange.request, { quiet: flag(exchange.query, 'quiet'), signal: exchange.signal })),
+    'DELETE /images/{name:.*}': async (exchange) => {
+      return json(await images.remove(exchange.param('name'), { force: flag(exchange.query, 'force') }));
     },
-    {
-      method: 'GET',
-      path: '/images/get',
-      deadline: 'unbounded',
-      handle: (exchange) => archive(images.save(exchange.query.getAll('names'), exchange.signal)),
-    },
-    {
-      method: 'GET',
-      path: '/images/{name:.*}/get',
-      deadline: 'unbounded',
-      handle: (exchange) => archive(images.save([exchange.param('name')], exchange.signal)),
-    },
-    {
-      method: 'POST',
-      path: '/images/prune',
-      deadline: 'unbounded',
-      handle: async ({ query }) => json(await images.prune(parseFilters(query))),
-    },
-    {
-      method: 'GET',
-      path: '/images/{name:.*}/json',
-      handle: (exchange) => json(withVirtualSize(images.inspect(exchange.param('name')), exchange.apiMinor)),
-    },
-    {
-      method: 'GET',
-      path: '/images/{name:.*}/history',
-      handle: (exchange) => json(images.history(exchange.param('name'))),
-    },
-    {
-      method: 'POST',
-      path: '/images/{name:.*}/tag',
-      handle: async (exchange) => {
-        const tag = exchange.query.get('tag') ?? '';
-        const repository = exchange.query.get('repo') ?? '';
-        await images.tag(exchange.param('name'), tag === '' ? repository : `${repository}:${tag}`);
-        return empty(201);
-      },
-    },
-    {
-      method: 'DELETE',
-      path: '/images/{name:.*}',
-      handle: async (exchange) => {
-        return json(await images.remove(exchange.param('name'), { force: flag(exchange.query, 'force') }));
-      },
-    },
-    {
-      method: 'GET',
-      path: '/distribution/{name:.*}/json',
-      deadline: 'unbounded',
-      handle: async (exchange) =>
-        json(await images.distribution(exchange.param('name'), exchange.header('x-registry-auth'), exchange.signal)),
-    },
-  ];
+    'GET /distribution/{name:.*}/json': async (exchange) =>
+      json(await images.distribution(exchange.param('name'), exchange.header('x-registry-auth'), exchange.signal)),
+    // The daemon stores no credentials. Clients send them with each request.
+    'POST /auth': async (exchange) =>
+      json(await images.login(readObject(await exchange.readBody(MAX_AUTH_BYTES)), exchange.signal)),
+  };
 }
 
 /** API 1.44 took `VirtualSize` away, which had long been the size itself. */
@@ -88,7 +51,7 @@ export function withVirtualSize(image: Document, apiMinor: number): Document {
 }
 
 /** `docker pull` with `fromImage`, `docker import` with `fromSrc=-`. */
-function create(images: LocalImages, exchange: Exchange): Promise<Answer> {
+function create(images: LocalImages, exchange: Exchange): Promise<ApiResponse> {
   const { query, signal } = exchange;
   const text = (name: string): string => query.get(name) ?? '';
   const platform = text('platform') === '' ? {} : { platform: text('platform') };
@@ -107,7 +70,7 @@ function create(images: LocalImages, exchange: Exchange): Promise<Answer> {
     changes: query.getAll('changes'),
     signal,
   };
-  return progress(images.import(exchange.request, options));
+  return progress(images.import(exchange.bodyStream(), options));
 }
 
 function withTag(name: string, tag: string): string {
@@ -119,12 +82,12 @@ function withTag(name: string, tag: string): string {
  * Lines of JSON as they come. What fails before the first line is an error with its status; what fails later is told in the stream,
  * where the CLI looks for it.
  */
-async function progress(lines: AsyncIterable<Document>): Promise<Answer> {
+async function progress(lines: AsyncIterable<Document>): Promise<ApiResponse> {
   return { kind: 'stream', status: 200, contentType: 'application/json', chunks: encodeLines(await begun(lines)) };
 }
 
 /** An archive as the answer's body; a name that is not there is refused before its first byte. */
-async function archive(bytes: AsyncIterable<Uint8Array>): Promise<Answer> {
+async function archive(bytes: AsyncIterable<Uint8Array>): Promise<ApiResponse> {
   return { kind: 'stream', status: 200, contentType: 'application/x-tar', chunks: await begun(bytes) };
 }
 

@@ -1,50 +1,32 @@
 import { baseError } from '../../base/index.ts';
 import type { LocalVolumes } from '../../engine/index.ts';
 import { volumeCreateSchema } from '../../model/index.ts';
+import type { EngineHandlers } from '../engine-routes.ts';
 import { apiError } from '../errors.ts';
-import { readDocument } from '../http/body.ts';
-import { type Exchange, MAX_SPEC_BYTES } from '../http/exchange.ts';
+import { MAX_SPEC_BYTES, readDocument } from '../http/body.ts';
+import type { Exchange } from '../http/exchange.ts';
 import { type Filters, parseFilters } from '../http/filters.ts';
 import { flag } from '../http/query.ts';
-import { type Answer, empty, json } from '../http/response.ts';
-import type { Route } from '../http/router.ts';
+import { type ApiResponse, empty, json } from '../http/response.ts';
 
 /** API 1.42 made `POST /volumes/prune` spare volumes with names, unless the filter `all` is set. */
 const PRUNE_SPARES_NAMED = 42;
 
 /** Volume endpoints on the daemon's own engine. */
-export function volumeRoutes(volumes: LocalVolumes): readonly Route[] {
-  return [
-    {
-      method: 'GET',
-      path: '/volumes',
-      handle: ({ query }) => json({ Volumes: volumes.list(parseFilters(query)), Warnings: null }),
+export function volumeHandlers(volumes: LocalVolumes): EngineHandlers {
+  return {
+    'GET /volumes': ({ query }) => json({ Volumes: volumes.list(parseFilters(query)), Warnings: null }),
+    'POST /volumes/create': (exchange) => create(volumes, exchange),
+    'POST /volumes/prune': async (exchange) => json(await volumes.prune(pruneFilters(exchange))),
+    'GET /volumes/{name:.*}': (exchange) => json(volumes.inspect(exchange.param('name'))),
+    'DELETE /volumes/{name:.*}': async (exchange) => {
+      await volumes.remove(exchange.param('name'), { force: flag(exchange.query, 'force') });
+      return empty(204);
     },
-    { method: 'POST', path: '/volumes/create', handle: (exchange) => create(volumes, exchange) },
-    {
-      method: 'POST',
-      path: '/volumes/prune',
-      deadline: 'unbounded',
-      handle: async (exchange) => json(await volumes.prune(pruneFilters(exchange))),
-    },
-    {
-      method: 'GET',
-      path: '/volumes/{name:.*}',
-      handle: (exchange) => json(volumes.inspect(exchange.param('name'))),
-    },
-    {
-      method: 'DELETE',
-      path: '/volumes/{name:.*}',
-      deadline: 'unbounded',
-      handle: async (exchange) => {
-        await volumes.remove(exchange.param('name'), { force: flag(exchange.query, 'force') });
-        return empty(204);
-      },
-    },
-  ];
+  };
 }
 
-async function create(volumes: LocalVolumes, exchange: Exchange): Promise<Answer> {
+async function create(volumes: LocalVolumes, exchange: Exchange): Promise<ApiResponse> {
   const wish = await readDocument(exchange, volumeCreateSchema, MAX_SPEC_BYTES);
   if (wish.ClusterVolumeSpec !== undefined) throw baseError('not-built-yet', { what: 'creating cluster volumes' });
   const { Name: name = '', Driver: driver = '', DriverOpts: options = {}, Labels: labels = {} } = wish;

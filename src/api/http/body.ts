@@ -1,6 +1,18 @@
+import type { IncomingMessage } from 'node:http';
+import type { Duplex } from 'node:stream';
 import type { Static, TSchema } from 'typebox';
 import { decodeJson, parseJson } from '../../model/index.ts';
+import { apiError } from '../errors.ts';
 import type { Exchange } from './exchange.ts';
+
+/** The whole body must arrive within this time, so that a stalled client does not hold memory indefinitely. */
+const BODY_TIMEOUT_MS = 20_000;
+
+/** The size limit for a service spec or a swarm spec. */
+export const MAX_SPEC_BYTES = 2 * 1024 * 1024;
+
+/** The size limit for a secret (500 KiB) or a config (1000 KiB) in base64, including its spec. */
+export const MAX_DATA_BODY_BYTES = 2 * 1024 * 1024;
 
 // As in Go, bytes that are no UTF-8 become U+FFFD; a byte order mark is no JSON there, so it is kept for the reader to refuse.
 const utf8 = new TextDecoder('utf-8', { ignoreBOM: true });
@@ -19,4 +31,67 @@ export async function readJsonText(exchange: Exchange, limitBytes: number): Prom
   const text = utf8.decode(await exchange.readBody(limitBytes));
   parseJson(text);
   return text;
+}
+
+/** Reads the body of an ordinary request. Rejects as soon as it exceeds `limitBytes`. */
+export function readRequestBody(request: IncomingMessage, limitBytes: number): Promise<Buffer> {
+  return new Promise((resolve, reject) => {
+    const chunks: Buffer[] = [];
+    let length = 0;
+    const timer = setTimeout(() => end(apiError('body-too-slow', { timeoutMs: BODY_TIMEOUT_MS })), BODY_TIMEOUT_MS);
+    const end = (error?: Error) => {
+      clearTimeout(timer);
+      request.removeAllListeners('data');
+      if (error === undefined) resolve(chunks.length === 1 && chunks[0] ? chunks[0] : Buffer.concat(chunks));
+      else reject(error);
+    };
+    request.on('data', (chunk: Buffer) => {
+      length += chunk.length;
+      if (length > limitBytes) end(apiError('body-too-large', { limitBytes }));
+      else chunks.push(chunk);
+    });
+    request.once('end', () => end());
+    request.once('error', end);
+  });
+}
+
+/**
+ * Reads the body of an upgrade request, which Node leaves on the socket. The caller must have checked `Content-Length`.
+ *
+ * @param head The bytes that Node has already read beyond the headers.
+ * @returns The body, and the bytes read beyond it, which belong to the raw stream.
+ */
+export async function readUpgradeBody(
+  request: IncomingMessage,
+  socket: Duplex,
+  head: Buffer,
+): Promise<{ readonly body: Buffer; readonly rest: Buffer }> {
+  if (request.headers['transfer-encoding'] !== undefined) throw apiError('upgrade-body-chunked');
+  const length = Number(request.headers['content-length'] ?? 0);
+  let bytes = head;
+  while (bytes.length < length) bytes = Buffer.concat([bytes, await nextChunk(socket)]);
+  return { body: bytes.subarray(0, length), rest: bytes.subarray(length) };
+}
+
+function nextChunk(socket: Duplex): Promise<Buffer> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => {
+      end();
+      reject(apiError('body-too-slow', { timeoutMs: BODY_TIMEOUT_MS }));
+    }, BODY_TIMEOUT_MS);
+    const end = () => {
+      clearTimeout(timer);
+      socket.off('data', onData).off('close', onClose);
+      socket.pause();
+    };
+    const onData = (chunk: Buffer) => {
+      end();
+      resolve(chunk);
+    };
+    const onClose = () => {
+      end();
+      reject(new Error('the client went away within the body'));
+    };
+    socket.on('data', onData).on('close', onClose);
+  });
 }

@@ -1,87 +1,111 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { IncomingMessage } from 'node:http';
+import { Readable, type Writable } from 'node:stream';
 import { apiError } from '../errors.ts';
+import { readRequestBody } from './body.ts';
+import type { Target } from './path.ts';
+import type { RouteInfo } from './route.ts';
 
-/** A body must have arrived in whole within this time: longer holds memory for a client that may never finish. */
-export const BODY_TIMEOUT_MS = 20_000;
+/** The reason for aborting the signal after a stream has ended. It is shared because capturing a stack trace is slow. */
+const completed = new Error('the request was answered');
 
-/** A service spec, a swarm spec: far above what is sensible, far below what hurts. */
-export const MAX_SPEC_BYTES = 2 * 1024 * 1024;
+/** How the client is connected. A task that mounts the API socket uses the node's socket, so its caller is `unix`. */
+export type Caller =
+  | { readonly kind: 'unix' }
+  /** TCP without TLS, which is allowed only on the loopback interface. */
+  | { readonly kind: 'tcp'; readonly address: string }
+  /** TLS with a verified client certificate. `subject` is its distinguished name, for example `O=example, CN=alice`. */
+  | { readonly kind: 'tls'; readonly address: string; readonly subject: string };
 
-/** Secrets (500 KiB) and configs (1000 KiB) in base64 with their specs around. */
-export const MAX_DATA_BODY_BYTES = 2 * 1024 * 1024;
+/** The result of routing a request. */
+export interface ResolvedRequest {
+  readonly target: Target;
+  readonly route: RouteInfo;
+  readonly params: Readonly<Record<string, string>>;
+  readonly apiMinor: number;
+}
 
-/** Why the signal of an answered stream fires. Made once: an error takes its stack along, which cost a tenth of a short request. */
-const answered = new Error('the request was answered');
+/** The transport side of a request. */
+export interface Incoming {
+  readonly request: IncomingMessage;
+  readonly caller: Caller;
+  /** The HTTP response, or the socket of an upgrade request. */
+  readonly output: Writable;
+  /** Present for an upgrade request, whose body Node leaves on the socket. */
+  readonly readUpgradeBody?: () => Promise<Buffer>;
+}
 
-/** One request and what its handler may ask of it. */
+/** One request, as middleware and handlers see it. They return an `ApiResponse` and never write to the client themselves. */
 export class Exchange {
   readonly request: IncomingMessage;
-  readonly response: ServerResponse;
-  readonly path: string;
+  readonly caller: Caller;
+  readonly route: RouteInfo;
+  readonly target: Target;
   readonly params: Readonly<Record<string, string>>;
-  /** Minor of the API version: 24 … 51. */
+  /** The minor part of the client's API version, from 24 to 51. */
   readonly apiMinor: number;
-  readonly #query: string;
-  #parsedQuery: URLSearchParams | undefined;
+  readonly #output: Writable;
+  readonly #readUpgradeBody: Incoming['readUpgradeBody'];
+  #query: URLSearchParams | undefined;
+  #body: Promise<Buffer> | undefined;
   #abort: AbortController | undefined;
-  /** Why the handler is to stop; also for a signal that is asked for afterwards. */
-  #cancelled: Error | undefined;
+  #cancelReason: Error | undefined;
   #isHandled = false;
 
-  constructor(
-    request: IncomingMessage,
-    response: ServerResponse,
-    target: {
-      readonly path: string;
-      readonly query: string;
-      readonly apiMinor: number;
-      readonly params: Readonly<Record<string, string>>;
-    },
-  ) {
-    this.request = request;
-    this.response = response;
-    this.path = target.path;
-    this.params = target.params;
-    this.apiMinor = target.apiMinor;
-    this.#query = target.query;
+  constructor(incoming: Incoming, resolved: ResolvedRequest) {
+    this.request = incoming.request;
+    this.caller = incoming.caller;
+    this.route = resolved.route;
+    this.target = resolved.target;
+    this.params = resolved.params;
+    this.apiMinor = resolved.apiMinor;
+    this.#output = incoming.output;
+    this.#readUpgradeBody = incoming.readUpgradeBody;
+  }
+
+  /** Whether the client asked to switch to a raw stream on a route that supports it. */
+  get isUpgrade(): boolean {
+    return this.#readUpgradeBody !== undefined;
+  }
+
+  /** Whether the response can no longer be written, usually because the client has disconnected. */
+  get isClosed(): boolean {
+    return this.#output.destroyed;
+  }
+
+  get hasBody(): boolean {
+    const { headers } = this.request;
+    return headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0;
   }
 
   get query(): URLSearchParams {
-    this.#parsedQuery ??= new URLSearchParams(this.#query);
-    return this.#parsedQuery;
+    this.#query ??= new URLSearchParams(this.target.query);
+    return this.#query;
   }
 
-  /** Aborted when the client goes away, the deadline passes or the server stops. Made on first use: most requests need none. */
+  /** Aborted when the client disconnects, the deadline passes or the API stops. It is created on first use. */
   get signal(): AbortSignal {
     if (this.#abort === undefined) {
       this.#abort = new AbortController();
-      const { response } = this;
-      if (this.#cancelled !== undefined) this.#abort.abort(this.#cancelled);
-      else if (response.destroyed) this.#abort.abort(new Error('the client went away'));
-      else response.once('close', () => this.#closed());
+      if (this.#cancelReason !== undefined) this.#abort.abort(this.#cancelReason);
+      else if (this.isClosed) this.cancel('the client went away');
+      else this.once('close', () => this.#onClose());
     }
     return this.#abort.signal;
   }
 
-  /** Nothing is under way for this request any more but its answer, which is there as a whole: its end needs no signal. */
+  /** `finish` fires when the whole response has been sent. `close` fires when the exchange is over, with or without success. */
+  once(event: 'finish' | 'close', listener: () => void): void {
+    this.#output.once(event, listener);
+  }
+
+  /** Records that the handler has no work left. The signal is then not aborted at the end, which saves about 10 % of a short request. */
   handled(): void {
     this.#isHandled = true;
   }
 
-  /** Tells the handler to stop. */
+  /** Aborts the handler's signal. */
   cancel(reason: string): void {
-    this.#end(new Error(reason));
-  }
-
-  /** An abort takes a tenth of a short request: it is left out where nobody can be waiting for it. */
-  #closed(): void {
-    if (!this.response.writableFinished) this.#end(undefined);
-    else if (!this.#isHandled) this.#end(answered);
-  }
-
-  #end(reason: Error | undefined): void {
-    this.#cancelled ??= reason ?? new Error('the client went away');
-    this.#abort?.abort(this.#cancelled);
+    this.#abortWith(new Error(reason));
   }
 
   param(name: string): string {
@@ -93,29 +117,30 @@ export class Exchange {
     return Array.isArray(value) ? value[0] : value;
   }
 
-  /** The whole body. Refuses one above `limitBytes` as soon as that is known. */
-  readBody(limitBytes: number): Promise<Uint8Array> {
-    const { request } = this;
-    if (Number(request.headers['content-length'] ?? 0) > limitBytes) {
-      return Promise.reject(apiError('body-too-large', { limitBytes }));
+  /** Reads the whole body, or rejects if it exceeds `limitBytes`. The body is cached, so middleware can read it before the handler. */
+  async readBody(limitBytes: number): Promise<Buffer> {
+    if (Number(this.request.headers['content-length'] ?? 0) > limitBytes) {
+      throw apiError('body-too-large', { limitBytes });
     }
-    return new Promise((resolve, reject) => {
-      const chunks: Buffer[] = [];
-      let length = 0;
-      const timer = setTimeout(() => end(apiError('body-too-slow', { timeoutMs: BODY_TIMEOUT_MS })), BODY_TIMEOUT_MS);
-      const end = (error?: Error) => {
-        clearTimeout(timer);
-        request.removeAllListeners('data');
-        if (error === undefined) resolve(chunks.length === 1 && chunks[0] ? chunks[0] : Buffer.concat(chunks));
-        else reject(error);
-      };
-      request.on('data', (chunk: Buffer) => {
-        length += chunk.length;
-        if (length > limitBytes) end(apiError('body-too-large', { limitBytes }));
-        else chunks.push(chunk);
-      });
-      request.once('end', () => end());
-      request.once('error', end);
-    });
+    this.#body ??= this.#readUpgradeBody?.() ?? readRequestBody(this.request, limitBytes);
+    const body = await this.#body;
+    if (body.length > limitBytes) throw apiError('body-too-large', { limitBytes });
+    return body;
+  }
+
+  /** Returns the body as a stream, without a size limit. If the body has already been read, the cached copy is replayed. */
+  bodyStream(): Readable {
+    // `Readable.from` awaits the promises that an array contains.
+    return this.#body === undefined ? this.request : Readable.from([this.#body], { objectMode: false });
+  }
+
+  #onClose(): void {
+    if (!this.#output.writableFinished) this.cancel('the client went away');
+    else if (!this.#isHandled) this.#abortWith(completed);
+  }
+
+  #abortWith(reason: Error): void {
+    this.#cancelReason ??= reason;
+    this.#abort?.abort(this.#cancelReason);
   }
 }

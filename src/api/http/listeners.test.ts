@@ -1,22 +1,23 @@
 import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
-import type { IncomingMessage } from 'node:http';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { loopbackGate, refuseUnusable, secureListener } from './listeners.ts';
+import type { Exchange } from './exchange.ts';
+import { checkOrigin, refuseUnusable, secureListener } from './listeners.ts';
+import { empty } from './response.ts';
 
 test('TCP needs client certificates, or loopback and the explicit flag', () => {
   const tls = { ca: 'ca', cert: 'cert', key: 'key' };
-  expect(secureListener({ kind: 'tcp', host: '0.0.0.0', port: 2376, tls }).tls).toMatchObject({
-    requestCert: true,
-    rejectUnauthorized: true,
+  expect(secureListener({ kind: 'tcp', host: '0.0.0.0', port: 2376, tls })).toMatchObject({
+    kind: 'tls',
+    tls: { requestCert: true, rejectUnauthorized: true },
   });
   expect(() => secureListener({ kind: 'tcp', host: '127.0.0.1', port: 2375 })).toThrow('tlsVerify');
   expect(() => secureListener({ kind: 'tcp', host: '0.0.0.0', port: 2375, insecureLoopback: true })).toThrow(
     'loopback interface only',
   );
-  expect(secureListener({ kind: 'tcp', host: '::1', port: 2375, insecureLoopback: true }).gate).toBe(loopbackGate);
+  expect(secureListener({ kind: 'tcp', host: '::1', port: 2375, insecureLoopback: true })).toEqual({ kind: 'tcp' });
 });
 
 test.each([
@@ -29,7 +30,7 @@ test.each([
   [{ host: 'localhost:2375', origin: 'https://evil.example' }, false],
   [{ host: 'localhost:2375', origin: 'null' }, false],
 ])('loopback with %j', (headers, isAllowed) => {
-  const ask = () => loopbackGate({ headers } as IncomingMessage); // the gate reads headers only
+  const ask = () => checkOrigin({ caller: { kind: 'tcp' }, request: { headers } } as Exchange, async () => empty());
   if (isAllowed) expect(ask).not.toThrow();
   else expect(ask).toThrow('serves local programs only');
 });

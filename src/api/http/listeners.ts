@@ -1,11 +1,10 @@
 import { chmod, chown, lstat, mkdtemp, readFile, rename, rm, unlink } from 'node:fs/promises';
-import type { IncomingMessage } from 'node:http';
 import { connect, createServer, isIP, isIPv4, type Server } from 'node:net';
 import { join } from 'node:path';
-import type { TlsOptions } from 'node:tls';
 import { messageOf } from '../../base/index.ts';
 import { apiError } from '../errors.ts';
-import type { Gate } from './server.ts';
+import type { Middleware } from './pipeline.ts';
+import type { Transport } from './server.ts';
 
 /** Where the API is served. There is no TCP without TLS and client certificates but on loopback, by explicit flag. */
 export type ApiListener =
@@ -36,16 +35,19 @@ const BACKLOG = 4096;
 /** How long a socket file is asked whether somebody serves it. */
 const PROBE_TIMEOUT_MS = 1_000;
 
-/** TLS settings and gate of a listener. Refuses what would give strangers the machine. */
-export function secureListener(listener: ApiListener): { readonly tls?: TlsOptions; readonly gate?: Gate } {
-  if (listener.kind === 'unix') return {};
+/** Returns the transport of a listener. Throws if the listener would accept unauthenticated remote clients. */
+export function secureListener(listener: ApiListener): Transport {
+  if (listener.kind === 'unix') return { kind: 'unix' };
   if (listener.tls !== undefined) {
-    return { tls: { ...listener.tls, requestCert: true, rejectUnauthorized: true, minVersion: 'TLSv1.2' } };
+    return {
+      kind: 'tls',
+      tls: { ...listener.tls, requestCert: true, rejectUnauthorized: true, minVersion: 'TLSv1.2' },
+    };
   }
   const address = `${listener.host}:${listener.port}`;
   if (listener.insecureLoopback !== true) throw apiError('listener-insecure', { address });
   if (!isLoopback(listener.host)) throw apiError('listener-not-loopback', { address });
-  return { gate: loopbackGate };
+  return { kind: 'tcp' };
 }
 
 /**
@@ -100,16 +102,18 @@ export async function bind(server: Server, listener: ApiListener): Promise<() =>
 }
 
 /**
- * Refuses requests that a web page could have caused: any with a foreign `Origin`, and any whose `Host` is not this machine's
- * loopback (DNS rebinding makes a page's own name resolve to 127.0.0.1, but can't change the name).
+ * Middleware that protects the plain TCP listener from web pages. It rejects a cross-origin `Origin`, and a `Host` that is not a
+ * loopback address. DNS rebinding can make a page's own name resolve to 127.0.0.1, but it cannot change the `Host` header.
  */
-export function loopbackGate(request: IncomingMessage): void {
+export const checkOrigin: Middleware = ({ caller, request }, next) => {
+  if (caller.kind !== 'tcp') return next();
   const { host = '', origin } = request.headers;
   if (!isLoopback(hostOf(host))) throw apiError('origin-refused', { header: 'Host', value: host });
-  if (origin === undefined) return;
-  const url = URL.canParse(origin) ? new URL(origin) : undefined;
-  if (url === undefined || url.host !== host) throw apiError('origin-refused', { header: 'Origin', value: origin });
-}
+  if (origin !== undefined && URL.parse(origin)?.host !== host) {
+    throw apiError('origin-refused', { header: 'Origin', value: origin });
+  }
+  return next();
+};
 
 function hostOf(authority: string): string {
   if (authority.startsWith('[')) return authority.slice(1, authority.indexOf(']'));

@@ -5,7 +5,7 @@ describe('parseTarget', () => {
   test('takes the version prefix off and decodes the path', () => {
     expect(parseTarget('/v1.41/services/a%20b?x=%2F')).toEqual({
       path: '/services/a b',
-      rawPath: '/services/a%20b?x=%2F',
+      rawPath: '/services/a%20b',
       version: '1.41',
       query: 'x=%2F',
     });

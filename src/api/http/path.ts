@@ -10,7 +10,7 @@ export const MAX_API_VERSION = `1.${MAX_API_MINOR}`;
 export interface Target {
   /** Percent-decoded, without version prefix: what routes match. */
   readonly path: string;
-  /** As sent, without version prefix, with query. */
+  /** The path as it was sent, without the version prefix and the query. */
   readonly rawPath: string;
   /** What stood after `/v`, unchecked; absent when the path has no version prefix. */
   readonly version?: string;
@@ -27,8 +27,7 @@ export function parseTarget(url: string): Target {
   const query = mark < 0 ? '' : target.slice(mark + 1);
   const match = versionPrefix.exec(sent);
   const bare = match?.[2] ?? sent;
-  const rawPath = mark < 0 ? bare : `${bare}?${query}`;
-  return { path: decode(bare), rawPath, query, ...(match?.[1] !== undefined && { version: match[1] }) };
+  return { path: decode(bare), rawPath: bare, query, ...(match?.[1] !== undefined && { version: match[1] }) };
 }
 
 /** Where Go's mux sends a client whose path is not clean (`//`, `/./`, `/../`); undefined for a clean one. */

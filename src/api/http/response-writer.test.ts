@@ -2,7 +2,7 @@ import type { ServerResponse } from 'node:http';
 import { Writable } from 'node:stream';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { list } from './response.ts';
-import { SLICE_BYTES, STALLED_READER_MS, writeAnswer } from './response-writer.ts';
+import { SLICE_BYTES, STALLED_READER_MS, writeResponse } from './response-writer.ts';
 
 /** A response whose client takes nothing until `read` is called. */
 class PausedResponse extends Writable {
@@ -42,7 +42,7 @@ test('a list for a client that never reads stops after one slice and is cut off'
   const response = new PausedResponse();
   let encoded = 0;
   const items = Array.from({ length: 100_000 }, (_, at) => at);
-  const written = writeAnswer(
+  const written = writeResponse(
     asResponse(response),
     list(items, (at) => {
       encoded += 1;
@@ -61,7 +61,7 @@ test('a list for a client that never reads stops after one slice and is cut off'
 
 test('a finished answer that nobody takes is cut off', () => {
   const response = new PausedResponse();
-  writeAnswer(asResponse(response), { kind: 'text', status: 200, text: 'x'.repeat(10_000) }, {});
+  writeResponse(asResponse(response), { kind: 'text', status: 200, text: 'x'.repeat(10_000) }, {});
   vi.advanceTimersByTime(STALLED_READER_MS - 1);
   expect(response.destroyed).toBe(false);
   vi.advanceTimersByTime(1);
@@ -82,7 +82,7 @@ test('a stream asks its source for no more than its reader takes, for as long as
       isReleased = true;
     }
   }
-  const written = writeAnswer(
+  const written = writeResponse(
     asResponse(response),
     { kind: 'stream', status: 200, contentType: 'text/plain', chunks: endless() },
     {},

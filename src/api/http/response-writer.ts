@@ -2,8 +2,8 @@ import type { ServerResponse } from 'node:http';
 import type { Writable } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { encodeJson } from '../../model/index.ts';
-import type { Answer, AnswerHeaders, ListAnswer } from './response.ts';
 import { MAX_API_VERSION } from './path.ts';
+import type { ApiResponse, ListResponse, ResponseHeaders } from './response.ts';
 
 /** A client that takes nothing of a finished answer for this long is cut off: its bytes are held in memory. */
 export const STALLED_READER_MS = 60_000;
@@ -15,7 +15,7 @@ const SLICE_MS = 5;
 export const SLICE_BYTES = 64 * 1024;
 
 /** Headers of every answer. */
-export function standardHeaders(version: string): AnswerHeaders {
+export function standardHeaders(version: string): ResponseHeaders {
   return {
     'Api-Version': MAX_API_VERSION,
     'Docker-Experimental': 'false',
@@ -25,46 +25,61 @@ export function standardHeaders(version: string): AnswerHeaders {
 }
 
 /** Writes an answer; resolves when the response is ended, rejects when an answer's own source failed before the first byte. */
-export function writeAnswer(
+export function writeResponse(
   response: ServerResponse,
-  answer: Answer,
-  standard: AnswerHeaders,
+  answer: ApiResponse,
+  standard: ResponseHeaders,
 ): Promise<void> | undefined {
-  switch (answer.kind) {
+  if (answer.kind === 'list') return writeList(response, answer, standard);
+  if (answer.kind === 'stream') return writeStream(response, answer, standard);
+  return writeSerialized(response, serialize(answer, standard));
+}
+
+export interface SerializedResponse {
+  readonly status: number;
+  readonly headers: ResponseHeaders;
+  readonly body: string | Buffer;
+}
+
+/** Encodes a response whose body is complete. */
+export function serialize(response: ApiResponse, standard: ResponseHeaders): SerializedResponse {
+  const { kind, status } = response;
+  switch (kind) {
     case 'json':
-      return whole(response, answer.status, `${encodeJson(answer.body)}\n`, {
+      return withLength(status, `${encodeJson(response.body)}\n`, {
         ...standard,
         'Content-Type': 'application/json',
-        ...answer.headers,
+        ...response.headers,
       });
     case 'text':
-      return whole(response, answer.status, answer.text, {
+      return withLength(status, response.text, {
         ...standard,
         'Content-Type': 'text/plain; charset=utf-8',
-        ...answer.headers,
+        ...response.headers,
       });
     case 'empty':
-      return whole(response, answer.status, '', { ...standard, ...answer.headers });
-    case 'list':
-      return writeList(response, answer, standard);
-    case 'stream':
-      return writeStream(response, answer, standard);
+      return withLength(status, '', { ...standard, ...response.headers });
+    case 'bytes':
+      return { status, body: response.body, headers: { ...standard, ...response.headers } };
+    default:
+      throw new Error(`cannot send a ${kind} response on this connection`);
   }
 }
 
-function whole(response: ServerResponse, status: number, text: string, headers: AnswerHeaders): undefined {
-  // 204 and 304 have no body and thus no length.
-  response.writeHead(
-    status,
-    status === 204 ? headers : { ...headers, 'Content-Length': String(Buffer.byteLength(text)) },
-  );
-  // As text, not as bytes: Node then sends head and body in one piece.
-  response.end(text);
+/** The body stays a string, because Node then sends it in one write together with the headers. */
+function withLength(status: number, body: string, headers: ResponseHeaders): SerializedResponse {
+  if (status === 204) return { status, body, headers };
+  return { status, body, headers: { ...headers, 'Content-Length': String(Buffer.byteLength(body)) } };
+}
+
+function writeSerialized(response: ServerResponse, { status, headers, body }: SerializedResponse): undefined {
+  response.writeHead(status, headers);
+  response.end(body);
   if (response.writableLength > 0) cutWhenStalled(response);
   return undefined;
 }
 
-async function writeList(response: ServerResponse, answer: ListAnswer, standard: AnswerHeaders): Promise<void> {
+async function writeList(response: ServerResponse, answer: ListResponse, standard: ResponseHeaders): Promise<void> {
   const headers = { ...standard, 'Content-Type': 'application/json' };
   let text = '[';
   let isFirst = true;
@@ -72,7 +87,7 @@ async function writeList(response: ServerResponse, answer: ListAnswer, standard:
   let sliceStart = performance.now();
   for (const element of answer.elements) {
     if (element !== undefined) {
-      text += isFirst ? element : `,${element}`;
+      text += isFirst ? encodeJson(element) : `,${encodeJson(element)}`;
       isFirst = false;
     }
     const isFull = text.length >= SLICE_BYTES;
@@ -88,17 +103,18 @@ async function writeList(response: ServerResponse, answer: ListAnswer, standard:
       sliceStart = performance.now();
     }
   }
-  if (!isBegun) return whole(response, 200, `${text}]\n`, headers);
+  if (!isBegun) return writeSerialized(response, withLength(200, `${text}]\n`, headers));
   response.end(`${text}]\n`);
   if (response.writableLength > 0) cutWhenStalled(response);
 }
 
 async function writeStream(
   response: ServerResponse,
-  answer: Extract<Answer, { kind: 'stream' }>,
-  standard: AnswerHeaders,
+  answer: Extract<ApiResponse, { kind: 'stream' }>,
+  standard: ResponseHeaders,
 ): Promise<void> {
-  response.writeHead(answer.status, { ...standard, 'Content-Type': answer.contentType, ...answer.headers });
+  const { status, contentType, headers } = answer;
+  response.writeHead(status, { ...standard, ...(contentType && { 'Content-Type': contentType }), ...headers });
   response.flushHeaders();
   for await (const chunk of answer.chunks) {
     // One that follows may pause its reader as long as it likes: the source is not asked for more meanwhile.

@@ -1,17 +1,18 @@
 import { expect, test } from 'vitest';
 import { empty } from './response.ts';
-import { type Route, Router } from './router.ts';
+import { type Endpoint, route } from './route.ts';
+import { Router } from './router.ts';
 
-const route = (method: Route['method'], path: string): Route => ({ method, path, handle: () => empty() });
+const stub = (endpoint: Endpoint) => route(endpoint, 'system', 'read', () => empty());
 
 const router = new Router([
-  route('GET', '/services'),
-  route('POST', '/services/create'),
-  route('GET', '/services/{id}'),
-  route('GET', '/services/{id}/logs'),
-  route('GET', '/images/json'),
-  route('GET', '/images/{name:.*}/json'),
-  route('GET', '/_ping'),
+  stub('GET /services'),
+  stub('POST /services/create'),
+  stub('GET /services/{id}'),
+  stub('GET /services/{id}/logs'),
+  stub('GET /images/json'),
+  stub('GET /images/{name:.*}/json'),
+  stub('GET /_ping'),
 ]);
 
 test.each([

@@ -1,15 +1,5 @@
 import { assert } from '../../base/index.ts';
-import type { Answer } from './response.ts';
-import type { Exchange } from './exchange.ts';
-
-/** One endpoint. `path` is literal but for `{name}` (one segment) and `{name:.*}` (any number of them). */
-export interface Route {
-  readonly method: 'GET' | 'HEAD' | 'POST' | 'PUT' | 'DELETE' | 'PATCH';
-  readonly path: string;
-  /** `unbounded` for answers that follow something; all others must come within `ACTION_TIMEOUT_MS`. */
-  readonly deadline?: 'unbounded';
-  readonly handle: (exchange: Exchange) => Answer | Promise<Answer>;
-}
+import type { Route } from './route.ts';
 
 export interface RouteMatch {
   readonly route: Route;

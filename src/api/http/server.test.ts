@@ -6,13 +6,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { apiError } from '../errors.ts';
-import type { EnginePassage } from '../ports.ts';
 import type { Exchange } from './exchange.ts';
 import { bind } from './listeners.ts';
-import { type Answer, json, list } from './response.ts';
+import { ACTION_TIMEOUT_MS } from './pipeline.ts';
+import { type ApiResponse, json, list } from './response.ts';
 import { standardHeaders } from './response-writer.ts';
+import { type Route, route, unboundedRoute } from './route.ts';
 import { Router } from './router.ts';
-import { ACTION_TIMEOUT_MS, createHttpServer, type HttpOptions } from './server.ts';
+import { createHttpServer, type HttpOptions } from './server.ts';
 import { LINGER_MS } from './socket-errors.ts';
 
 let folder = '';
@@ -36,55 +37,32 @@ afterEach(async () => {
 const note = (_facts: unknown, event: string) => void noted.push(event);
 
 const router = new Router([
-  {
-    method: 'GET',
-    path: '/echo/{id}',
-    handle: (exchange) => json({ id: exchange.param('id'), minor: exchange.apiMinor }),
-  },
-  {
-    method: 'POST',
-    path: '/length',
-    handle: async (exchange) => json({ length: (await exchange.readBody(10)).length }),
-  },
-  {
-    method: 'GET',
-    path: '/refused',
-    handle: () => {
-      throw apiError('swarm-not-locked');
-    },
-  },
-  {
-    method: 'GET',
-    path: '/broken',
-    handle: () => {
-      throw new Error('not on purpose');
-    },
-  },
-  {
-    method: 'GET',
-    path: '/many',
-    handle: () =>
-      list(
-        Array.from({ length: 5_000 }, (_, at) => at),
-        (at) => ({ at, padding: 'x'.repeat(100) }),
-      ),
-  },
-  {
-    method: 'GET',
-    path: '/asks-late',
-    handle: async (exchange) => {
-      await held.promise;
-      abortedWith = String(exchange.signal.reason);
-      return json({});
-    },
-  },
-  { method: 'GET', path: '/never', handle: (exchange) => new Promise(() => untilAborted(exchange.signal)) },
-  {
-    method: 'GET',
-    path: '/cut',
-    deadline: 'unbounded',
-    handle: () => ({ kind: 'stream', status: 200, contentType: 'text/plain', chunks: failAfterOne() }),
-  },
+  route('GET /echo/{id}', 'system', 'read', (exchange) => json({ id: exchange.param('id'), minor: exchange.apiMinor })),
+  route('POST /length', 'system', 'read', async (exchange) => json({ length: (await exchange.readBody(10)).length })),
+  route('GET /refused', 'system', 'read', () => {
+    throw apiError('swarm-not-locked');
+  }),
+  route('GET /broken', 'system', 'read', () => {
+    throw new Error('not on purpose');
+  }),
+  route('GET /many', 'system', 'read', () =>
+    list(
+      Array.from({ length: 5_000 }, (_, at) => at),
+      (at) => ({ at, padding: 'x'.repeat(100) }),
+    ),
+  ),
+  route('GET /asks-late', 'system', 'read', async (exchange) => {
+    await held.promise;
+    abortedWith = String(exchange.signal.reason);
+    return json({});
+  }),
+  route('GET /never', 'system', 'read', (exchange) => new Promise(() => untilAborted(exchange.signal))),
+  unboundedRoute('GET /cut', 'system', 'read', () => ({
+    kind: 'stream',
+    status: 200,
+    contentType: 'text/plain',
+    chunks: failAfterOne(),
+  })),
 ]);
 
 let abortedWith = '';
@@ -108,7 +86,8 @@ async function* failAfterOne() {
 async function start(more: Partial<HttpOptions> = {}): Promise<void> {
   server = createHttpServer({
     router,
-    fallback: new Router([]),
+    middleware: [],
+    transport: { kind: 'unix' },
     log: { warn: note, error: note },
     standard: standardHeaders('0.0.0'),
     stopping: new AbortController().signal,
@@ -282,15 +261,12 @@ describe('answers', () => {
 
   test('the signal of a request ends with what works for it: not by a whole answer, but by the end of a stream', async () => {
     const signals: AbortSignal[] = [];
-    const ofKind = (kind: 'whole' | 'stream') => ({
-      method: 'GET' as const,
-      path: `/${kind}`,
-      handle: async (exchange: Exchange): Promise<Answer> => {
+    const ofKind = (kind: 'whole' | 'stream') =>
+      route(`GET /${kind}`, 'system', 'read', async (exchange: Exchange): Promise<ApiResponse> => {
         signals.push(exchange.signal);
         if (kind === 'whole') return json({});
         return { kind, status: 200, contentType: 'text/plain', chunks: oneChunk() };
-      },
-    });
+      });
     await start({ router: new Router([ofKind('whole'), ofKind('stream')]) });
     const closed: Promise<unknown>[] = [];
     server?.on('request', (_request, response) => closed.push(once(response, 'close')));
@@ -303,11 +279,11 @@ describe('answers', () => {
   test('the stop of the server ends what has no deadline, and keeps nothing of what was answered', async () => {
     const stopping = new AbortController();
     const signals: AbortSignal[] = [];
-    const handle = async (exchange: Exchange): Promise<Answer> => {
+    const handle = async (exchange: Exchange): Promise<ApiResponse> => {
       signals.push(exchange.signal);
       return signals.length === 1 ? json({}) : new Promise(() => undefined);
     };
-    const router = new Router([{ method: 'GET', path: '/endless', deadline: 'unbounded', handle }]);
+    const router = new Router([unboundedRoute('GET /endless', 'system', 'read', handle)]);
     await start({ router, stopping: stopping.signal });
     const closed = new Promise((resolve) =>
       server?.once('request', (_request, response) => response.once('close', resolve)),
@@ -401,36 +377,49 @@ describe('what is no request', () => {
   });
 });
 
-describe('the passage', () => {
-  const passage: EnginePassage = {
-    takes: (_method, target) => target.startsWith('/containers/'),
-    serve: async ({ rawPath, apiMinor }, response) => void response.end(`${apiMinor} ${rawPath}`),
-    upgrades: (_method, target) => target.startsWith('/exec/'),
-    serveUpgrade: async (_request, body, socket, head) =>
-      void socket.end(`HTTP/1.1 101 UPGRADED\r\n\r\n${body.toString()}|${head.toString()}`),
+describe('engine routes', () => {
+  const echoTarget = ({ apiMinor, target }: Exchange): ApiResponse => {
+    return {
+      kind: 'bytes',
+      status: 200,
+      headers: {},
+      body: Buffer.from(`${apiMinor} ${target.rawPath}?${target.query}`),
+    };
   };
+  const start101: Route['upgrade'] = async (_exchange, body) => ({
+    kind: 'upgrade',
+    status: 101,
+    statusText: 'UPGRADED',
+    headers: {},
+    takeOver: async (socket, head) => void socket.end(`${body}|${head}`),
+  });
+  const router = new Router([
+    route('GET /echo/{id}', 'system', 'read', (exchange) => json({ id: exchange.param('id') })),
+    unboundedRoute('GET /containers/{path:.*}', 'container', 'read', echoTarget),
+    { ...unboundedRoute('POST /exec/{id}/start', 'container', 'exec', echoTarget), upgrade: start101 },
+  ]);
 
-  test('gets what the API does not serve, with the standard headers set', async () => {
-    await start({ passage });
+  test('a handler sees the raw path, and its response gets the standard headers', async () => {
+    await start({ router });
     const answer = await call('GET', '/v1.40/containers/a%2Fb?x=1');
     expect([answer.text, answer.headers['api-version']]).toEqual(['40 /containers/a%2Fb?x=1', '1.51']);
     expect((await call('GET', '/other')).status).toBe(404);
   });
 
   test('takes over upgraded connections with their bodies', async () => {
-    await start({ passage });
+    await start({ router, standard: {} });
     expect(await raw('POST /exec/1/start HTTP/1.1', 'Upgrade', '{"a":1}rest')).toBe(
       'HTTP/1.1 101 UPGRADED\r\n\r\n{"a":1}|rest',
     );
   });
 
   test('an upgrade that is none of its routes is an ordinary request', async () => {
-    await start({ passage });
+    await start({ router });
     expect(await raw('GET /echo/x HTTP/1.1', 'Upgrade, close', '{"a":1}')).toContain('"id":"x"');
   });
 
   test('an upgrade with a bad version is refused in HTTP', async () => {
-    await start({ passage });
+    await start({ router });
     expect(await raw('POST /v1.99/exec/1/start HTTP/1.1', 'Upgrade', '{"a":1}')).toContain('is too new');
   });
 });
@@ -473,7 +462,8 @@ describe('listeners', () => {
   test('an unknown group is refused with the way out', async () => {
     const fresh = createHttpServer({
       router,
-      fallback: router,
+      middleware: [],
+      transport: { kind: 'unix' },
       log: { warn: note, error: note },
       standard: {},
       stopping: new AbortController().signal,

@@ -1,22 +1,16 @@
 import http, { type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import https from 'node:https';
+import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import type { TlsOptions } from 'node:tls';
-import { baseError } from '../../base/index.ts';
-import { apiError } from '../errors.ts';
-import type { ApiLog, EnginePassage, TimeRequest } from '../ports.ts';
+import type { TLSSocket, TlsOptions } from 'node:tls';
+import { RucheError } from '../../base/index.ts';
+import { readUpgradeBody } from './body.ts';
 import { Crowd } from './connection-limiter.ts';
-import { answerOfError } from './errors.ts';
-import { Exchange } from './exchange.ts';
-import { apiMinorOf, cleanTarget, parseTarget, type Target } from './path.ts';
-import type { Answer, AnswerHeaders } from './response.ts';
-import { writeAnswer } from './response-writer.ts';
-import type { RouteMatch, Router } from './router.ts';
-import { answerClientError, destroyAfterLinger } from './socket-errors.ts';
-import { refuseUpgrade, serveUpgrade } from './upgrade.ts';
-
-/** Every manager action ends within this time, as in Swarm (behaviour reference 2.1). */
-export const ACTION_TIMEOUT_MS = 20_000;
+import { type Caller, Exchange, type Incoming } from './exchange.ts';
+import { type Pipeline, resolveRequest, runPipeline } from './pipeline.ts';
+import type { ApiResponse, ResponseHeaders } from './response.ts';
+import { serialize, writeResponse } from './response-writer.ts';
+import { answerClientError, destroyAfterLinger, endWithResponse, formatHead } from './socket-errors.ts';
 
 /** Connections that one listener keeps open, since each holds memory and a descriptor; see `Crowd` for what happens beyond. */
 export const MAX_CONNECTIONS = 4096;
@@ -32,26 +26,18 @@ const HEADERS_CHECK_MS = 5_000;
 
 const MAX_HEADER_BYTES = 64 * 1024;
 
-/** Checks a request before it is routed; throws a `RucheError`. Listeners on loopback have one. */
-export type Gate = (request: IncomingMessage) => void;
+/** How clients connect to a listener. It determines the `Caller` of their requests. */
+export type Transport = { readonly kind: 'unix' | 'tcp' } | { readonly kind: 'tls'; readonly tls: TlsOptions };
 
-export interface HttpOptions {
-  readonly router: Router;
-  /** Asked last, after the passage. */
-  readonly fallback: Router;
-  readonly passage?: EnginePassage;
-  readonly timeRequest?: TimeRequest;
-  readonly log: ApiLog;
-  readonly standard: AnswerHeaders;
-  readonly gate?: Gate;
-  readonly tls?: TlsOptions;
-  /** Aborted when the API stops: streams end. */
-  readonly stopping: AbortSignal;
+export interface HttpOptions extends Pipeline {
+  readonly transport: Transport;
+  /** The headers that every response carries. */
+  readonly standard: ResponseHeaders;
 }
 
-/** An HTTP server that answers as Docker's does: what no route takes is 404 in JSON, whatever the method. */
+/** Creates the HTTP server of one listener. It passes every request to the pipeline and writes the resulting response. */
 export function createHttpServer(options: HttpOptions): Server {
-  const { passage } = options;
+  const { transport, router } = options;
   const settings = {
     maxHeaderSize: MAX_HEADER_BYTES,
     headersTimeout: HEADERS_TIMEOUT_MS,
@@ -60,8 +46,7 @@ export function createHttpServer(options: HttpOptions): Server {
     requestTimeout: 0,
     // Go's clients reuse connections at any time and fail a POST on one that closes at that moment.
     keepAliveTimeout: 0,
-    shouldUpgradeCallback: (request: IncomingMessage) =>
-      passage?.upgrades(request.method ?? '', pathOf(request)) ?? false,
+    shouldUpgradeCallback: (request: IncomingMessage) => resolveRequest(router, request).route.upgrade !== undefined,
   };
   const crowd = new Crowd(MAX_CONNECTIONS);
   const answering = new WeakMap<Duplex, ServerResponse>();
@@ -77,11 +62,11 @@ export function createHttpServer(options: HttpOptions): Server {
     void serve(options, request, response);
   };
   const server =
-    options.tls === undefined
-      ? http.createServer(settings, listener)
-      : https.createServer({ ...settings, handshakeTimeout: HEADERS_TIMEOUT_MS, ...options.tls }, listener);
+    transport.kind === 'tls'
+      ? https.createServer({ ...settings, handshakeTimeout: HEADERS_TIMEOUT_MS, ...transport.tls }, listener)
+      : http.createServer(settings, listener);
   server.maxConnections = MAX_SOCKETS;
-  server.on(options.tls === undefined ? 'connection' : 'secureConnection', (socket: Duplex) => crowd.admit(socket));
+  server.on(transport.kind === 'tls' ? 'secureConnection' : 'connection', (socket: Duplex) => crowd.admit(socket));
   server.on('clientError', (error: Error, socket: Duplex) => {
     const response = answering.get(socket);
     const isAnswered = response?.headersSent === true && !response.writableFinished;
@@ -89,126 +74,75 @@ export function createHttpServer(options: HttpOptions): Server {
   });
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
     crowd.engage(socket);
-    if (passage === undefined) return refuseUpgrade(socket, apiError('page-not-found'), options.standard);
-    return void serveUpgrade({ ...options, passage }, request, socket, head);
+    void serveUpgrade(options, request, socket, head);
   });
   return server;
 }
 
-/** One request from arrival to the end of its answer. Never rejects: what can't be told the client is noted. */
-async function serve(options: HttpOptions, request: IncomingMessage, response: ServerResponse): Promise<void> {
+/** Callers are cached per connection, because reading the peer certificate is slow. */
+const callers = new WeakMap<Socket, Caller>();
+
+/** The kind comes from the listener. A closed TCP socket has no remote address and must not be mistaken for a unix socket. */
+function callerOf({ kind }: Transport, socket: Socket): Caller {
+  if (kind === 'unix') return { kind };
+  let caller = callers.get(socket);
+  if (caller === undefined) {
+    const address = socket.remoteAddress ?? '';
+    caller = kind === 'tcp' ? { kind, address } : { kind, address, subject: subjectOf(socket as TLSSocket) };
+    callers.set(socket, caller);
+  }
+  return caller;
+}
+
+function subjectOf(socket: TLSSocket): string {
+  return socket.getPeerX509Certificate()?.subject?.replaceAll('\n', ', ') ?? '';
+}
+
+function handle(options: HttpOptions, incoming: Omit<Incoming, 'caller'>): Promise<ApiResponse> {
+  const { request } = incoming;
+  const resolved = resolveRequest(options.router, request);
+  const exchange = new Exchange({ ...incoming, caller: callerOf(options.transport, request.socket) }, resolved);
+  return runPipeline(options, resolved.route, exchange);
+}
+
+/** Serves an ordinary request. It never rejects. */
+async function serve(options: HttpOptions, request: IncomingMessage, output: ServerResponse): Promise<void> {
   try {
-    const written = writeAnswer(response, await answerTo(options, request, response), options.standard);
-    if (written !== undefined) await written;
+    await writeResponse(output, await handle(options, { request, output }), options.standard);
   } catch (error) {
-    if (error === alreadyAnswered) return;
-    failLate(options, request, response, error);
-  }
-}
-
-/** Thrown to say that the passage has written the answer. */
-const alreadyAnswered = Symbol('already answered');
-
-async function answerTo(options: HttpOptions, request: IncomingMessage, response: ServerResponse): Promise<Answer> {
-  const url = request.url ?? '/';
-  const method = request.method ?? 'GET';
-  try {
-    options.gate?.(request);
-    const moved = cleanTarget(url);
-    if (moved !== undefined) return { kind: 'empty', status: 301, headers: { Location: moved } };
-    const target = parseTarget(url);
-    const own = options.router.find(method, target.path);
-    if (own !== undefined) return await answerRoute(request, response, target, own, options);
-    if (options.passage?.takes(method, target.path) === true) {
-      await servePassage(options.passage, request, response, target, options);
-      throw alreadyAnswered;
-    }
-    const last = options.fallback.find(method, target.path);
-    if (last !== undefined) return await answerRoute(request, response, target, last, options);
-    if (method === 'OPTIONS') return { kind: 'empty', status: 200 };
-    throw apiError('page-not-found');
-  } catch (error) {
-    // Whoever went away is told nothing, and what that broke in a handler is no fault of ours.
-    if (error === alreadyAnswered || response.headersSent || response.destroyed) throw error;
-    return answerOfError(error, options.log, `${method} ${url}`);
-  }
-}
-
-function answerRoute(
-  request: IncomingMessage,
-  response: ServerResponse,
-  target: Target,
-  match: RouteMatch,
-  options: HttpOptions,
-): Answer | Promise<Answer> {
-  const { route, params } = match;
-  const apiMinor = apiMinorOf(target.version);
-  const exchange = new Exchange(request, response, { path: target.path, query: target.query, apiMinor, params });
-  if (route.deadline === 'unbounded') {
-    endWhenStopping(exchange, options.stopping);
-    return route.handle(exchange);
-  }
-  const answered = options.timeRequest?.(route.method, route.path);
-  if (answered !== undefined) response.once('finish', () => answered(response.statusCode));
-  const answer = route.handle(exchange);
-  if (!(answer instanceof Promise)) return answer;
-  return withDeadline(answer, exchange, `${route.method} ${route.path}`);
-}
-
-function withDeadline(answer: Promise<Answer>, exchange: Exchange, what: string): Promise<Answer> {
-  return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => {
-      const late = baseError('deadline-passed', { what, timeoutMs: ACTION_TIMEOUT_MS });
-      reject(late);
-      exchange.cancel(late.message);
-    }, ACTION_TIMEOUT_MS);
-    const settle = (settled: Answer) => {
-      if (settled.kind !== 'stream') exchange.handled();
-      resolve(settled);
-    };
-    answer.then(settle, reject).finally(() => clearTimeout(timer));
-  });
-}
-
-async function servePassage(
-  passage: EnginePassage,
-  request: IncomingMessage,
-  response: ServerResponse,
-  target: Target,
-  options: HttpOptions,
-): Promise<void> {
-  const apiMinor = apiMinorOf(target.version);
-  const exchange = new Exchange(request, response, { ...target, apiMinor, params: {} });
-  endWhenStopping(exchange, options.stopping);
-  for (const [name, value] of Object.entries(options.standard)) response.setHeader(name, value);
-  const { path, rawPath } = target;
-  const { signal, query } = exchange;
-  await passage.serve({ request, method: request.method ?? 'GET', path, rawPath, query, apiMinor, signal }, response);
-  exchange.handled();
-}
-
-function endWhenStopping(exchange: Exchange, stopping: AbortSignal): void {
-  const { response } = exchange;
-  const stop = () => exchange.cancel('the daemon stops');
-  if (stopping.aborted) stop();
-  if (stopping.aborted || response.destroyed) return;
-  stopping.addEventListener('abort', stop);
-  response.once('close', () => stopping.removeEventListener('abort', stop));
-}
-
-/** An answer that failed after its head was sent can only be cut off, so that the client does not take it for whole. */
-function failLate(options: HttpOptions, request: IncomingMessage, response: ServerResponse, error: unknown): void {
-  if (!response.destroyed) {
+    if (output.destroyed) return;
+    // The status may have been sent already. Closing the connection keeps the client from treating a partial body as complete.
     options.log.warn({ method: request.method, url: request.url, error }, 'api answer cut off');
-    response.destroy();
+    output.destroy();
   }
 }
 
-function pathOf(request: IncomingMessage): string {
+/** Serves an upgrade request, whose socket Node has detached from the HTTP server. It never rejects. */
+async function serveUpgrade(
+  options: HttpOptions,
+  request: IncomingMessage,
+  socket: Duplex,
+  head: Buffer,
+): Promise<void> {
+  // A connection reset is a normal way for a raw stream to end. The `close` event that follows aborts the exchange.
+  socket.on('error', () => socket.destroy());
+  let rest = head;
+  const readBody = async () => {
+    const read = await readUpgradeBody(request, socket, head);
+    rest = read.rest;
+    return read.body;
+  };
   try {
-    return parseTarget(request.url ?? '/').path;
-  } catch {
-    // Not decodable: no route takes it, and the refusal comes where the request is served.
-    return '';
+    const response = await handle(options, { request, output: socket, readUpgradeBody: readBody });
+    if (response.kind === 'upgrade') {
+      socket.write(formatHead(response.status, response.statusText, { ...options.standard, ...response.headers }));
+      await response.takeOver(socket, rest);
+    } else if (!socket.destroyed) {
+      // Unread input is discarded, so that the server notices when the client closes the connection.
+      endWithResponse(socket.resume(), serialize(response, options.standard));
+    }
+  } catch (error) {
+    if (!(error instanceof RucheError)) options.log.error({ url: request.url, error }, 'api stream failed');
+    socket.destroy();
   }
 }

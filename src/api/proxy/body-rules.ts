@@ -27,7 +27,7 @@ export function hasBodyRules(crossing: Crossing): boolean {
   return (
     isVolumeCreate(crossing) ||
     isContainerCreate(crossing) ||
-    (isNewerClient(crossing) && bodyRules[routeName(crossing)] !== undefined)
+    (isNewerClient(crossing) && bodyRules[crossing.endpoint] !== undefined)
   );
 }
 
@@ -40,14 +40,13 @@ export function crossBody(crossing: Crossing, body: Buffer): Buffer {
   if (isVolumeCreate(crossing) && !isZero(memberOf(parsed, 'ClusterVolumeSpec')))
     throw baseError('not-built-yet', { what: 'creating cluster volumes' });
   if (!isNewerClient(crossing)) return body;
-  refuseNewerFields(parsed, bodyRules[routeName(crossing)] ?? [], crossing.engine);
-  if (routeName(crossing) !== 'POST /containers/create' || !clientAloneHas(crossing, ENDPOINT_MAC_ADDRESS)) return body;
+  refuseNewerFields(parsed, bodyRules[crossing.endpoint] ?? [], crossing.engine);
+  if (crossing.endpoint !== 'POST /containers/create' || !clientAloneHas(crossing, ENDPOINT_MAC_ADDRESS)) return body;
   return withContainerMacAddress(parsed, crossing) ?? body;
 }
 
-export const isContainerCreate = (crossing: Crossing) => routeName(crossing) === 'POST /containers/create';
-const isVolumeCreate = (crossing: Crossing) => routeName(crossing) === 'POST /volumes/create';
-const routeName = ({ route }: Crossing) => `${route.method} ${route.path}`;
+export const isContainerCreate = (crossing: Crossing) => crossing.endpoint === 'POST /containers/create';
+const isVolumeCreate = (crossing: Crossing) => crossing.endpoint === 'POST /volumes/create';
 
 /** A JSON document, or `undefined` where the bytes are none. */
 export function parseDocument(body: Buffer): unknown {

@@ -8,7 +8,7 @@ const CONSOLE_SIZE = 42;
 
 /** The call that gives a started exec its terminal's size, where the engine did not take it from the body. */
 export function resizeAfterStart(crossing: Crossing, path: string, body: Buffer): string | undefined {
-  if (crossing.route.path !== '/exec/{id}/start' || !clientAloneHas(crossing, CONSOLE_SIZE)) return undefined;
+  if (crossing.endpoint !== 'POST /exec/{id}/start' || !clientAloneHas(crossing, CONSOLE_SIZE)) return undefined;
   const parsed = parseDocument(body);
   const size = memberOf(parsed, 'ConsoleSize');
   if (memberOf(parsed, 'Tty') !== true || !Array.isArray(size)) return undefined;

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import type { Crossing } from './translation.ts';
 import { onNetworks } from './container-dns.ts';
+import type { Crossing } from './translation.ts';
 
 const create: Crossing = {
-  route: { method: 'POST', path: '/containers/create' } as Crossing['route'],
+  endpoint: 'POST /containers/create',
   client: 51,
   engine: 51,
 };

@@ -5,10 +5,11 @@ import { text as textOf } from 'node:stream/consumers';
 import { afterEach, describe, expect, test } from 'vitest';
 import type { Probing } from '../../engine/docker/index.ts';
 import { answerJson, StubEngine, type StubOptions } from '../../engine/docker/testing/stub-engine.ts';
+import { engineRoutes } from '../engine-routes.ts';
 import { standardHeaders } from '../http/response-writer.ts';
 import { Router } from '../http/router.ts';
 import { createHttpServer } from '../http/server.ts';
-import { createDockerPassage } from './index.ts';
+import { createDockerProxy } from './index.ts';
 
 let stub: StubEngine;
 let server: Server;
@@ -26,10 +27,17 @@ afterEach(async () => {
 async function serve(options: StubOptions, probing?: Probing): Promise<number> {
   stub = await StubEngine.start(options);
   const log = { warn: (facts: unknown) => void noted.push(facts), error: (facts: unknown) => void noted.push(facts) };
-  const passage = createDockerPassage(stub.connection(), probing === undefined ? {} : { probing });
-  const empty = new Router([]);
+  const proxy = createDockerProxy(stub.connection(), probing === undefined ? {} : { probing });
+  const router = new Router(engineRoutes(proxy));
   const standard = standardHeaders('0.0.0');
-  server = createHttpServer({ router: empty, fallback: empty, passage, log, standard, stopping: stopping.signal });
+  server = createHttpServer({
+    router,
+    middleware: [],
+    transport: { kind: 'tcp' },
+    log,
+    standard,
+    stopping: stopping.signal,
+  });
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
   const address = server.address();
@@ -78,17 +86,10 @@ describe('versions', () => {
 
   test('what is not the engine’s is not handed over', async () => {
     const port = await serve({ handle: (_call, response) => answerJson(response, 200, {}) });
-    for (const path of [
-      '/services',
-      '/swarm',
-      '/info',
-      '/events',
-      '/containers/a/b/c',
-      '/plugins',
-      '/networks/ingress',
-    ]) {
+    for (const path of ['/services', '/swarm', '/info', '/events', '/plugins', '/networks/ingress']) {
       expect((await ask(port, path)).status).toBe(404);
     }
+    expect((await ask(port, '/containers/a/b/c')).status).toBe(501);
     expect(stub.calls).toEqual([]);
   });
 });

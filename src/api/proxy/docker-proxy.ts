@@ -1,7 +1,5 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
-import { addAbortSignal, type Duplex, type Readable } from 'node:stream';
-import { pipeline } from 'node:stream/promises';
-import { isRetryable } from '../../base/index.ts';
+import { addAbortSignal, type Readable } from 'node:stream';
+import { baseError, isRetryable } from '../../base/index.ts';
 import {
   defaultProbing,
   type EngineConnection,
@@ -12,49 +10,73 @@ import {
   whileAlive,
 } from '../../engine/docker/index.ts';
 import { engineError } from '../../engine/index.ts';
-import { apiError } from '../errors.ts';
-import { Exchange } from '../http/exchange.ts';
-import type { EnginePassage, PassageRequest } from '../ports.ts';
+import type { Exchange } from '../http/exchange.ts';
+import type { ApiResponse } from '../http/response.ts';
+import { failWith } from '../http/route.ts';
+import type { EngineBackend } from '../ports.ts';
 import { crossBody, hasBodyRules } from './body-rules.ts';
 import { resize, resizeAfterStart } from './console-size.ts';
 import { type NameServerFor, onNetworks } from './container-dns.ts';
-import { answerHeaders, headText, requestHeaders, upgradeHeaders } from './headers.ts';
+import { answerHeaders, requestHeaders, upgradeHeaders } from './headers.ts';
 import { askNetworks } from './networks.ts';
 import { crossQuery } from './query-rules.ts';
 import { relay } from './relay.ts';
 import { crossAnswer, hasAnswerRules } from './response-rules.ts';
-import { findHandedRoute, isHandedOver } from './routes.ts';
 import { bridgedStreamType } from './stream-type.ts';
 import { type Crossing, engineMinorFor } from './translation.ts';
 
-/** A container's or commit's options, which must be read whole before they can cross; Docker's own bound is 4 MiB of JSON. */
+/** The limit for a request body that must be read before it can be translated. Docker's own limit is 4 MiB of JSON. */
 const MAX_OPTIONS_BYTES = 4 * 1024 * 1024;
 
-/** An error's text in answer to a request for a raw stream. */
-const MAX_REFUSAL_BYTES = 1024 * 1024;
+/** The limit for the engine's response when it declines an upgrade. */
+const MAX_DECLINED_BYTES = 1024 * 1024;
+
+export interface ProxyOptions {
+  readonly probing?: Probing;
+  /** Creates the given cluster networks in the engine, and returns the DNS server for containers on them. */
+  readonly nameServerFor?: NameServerFor | undefined;
+}
+
+interface Upstream {
+  readonly connection: EngineConnection;
+  readonly probing: Probing;
+  readonly nameServerFor: NameServerFor | undefined;
+}
 
 /**
- * Hands containers, images, exec, volumes and builds over to a Docker Engine. The engine is asked in the client's version where it
- * speaks that, else in its nearest; what the two see differently is bridged, and what the engine is too old for is refused by name.
- * Requests' bodies and all streams pass without being held. `connection` should be the API's own, so that clients that follow
- * streams don't take the agent's place.
+ * Proxies the container, image, exec, volume and build endpoints to a Docker Engine.
+ *
+ * The proxy uses the client's API version if the engine supports it, and otherwise translates to the nearest supported version. A
+ * request that the engine is too old for is rejected with the name of the feature. Streams pass through with backpressure.
+ *
+ * @param connection Should not be shared with the agent, so that long-lived client streams cannot use up the agent's connections.
  */
-export function createDockerPassage(
+export function createDockerProxy(
   connection: EngineConnection,
-  { probing = defaultProbing, nameServerFor }: PassageOptions = {},
-): EnginePassage {
-  const engine = { connection, probing, nameServerFor };
+  { probing = defaultProbing, nameServerFor }: ProxyOptions = {},
+): EngineBackend {
+  const upstream = { connection, probing, nameServerFor };
   return {
-    takes: isHandedOver,
-    upgrades: (method, path) => findHandedRoute(method, path)?.upgrades === true,
-    serve: (passed, response) => forgettingVersions(connection, () => serve(engine, passed, response)),
-    serveUpgrade: (passed, body, socket, head) =>
-      forgettingVersions(connection, () => serveUpgrade(engine, passed, { body, socket, head })),
+    handlersFor(endpoint, { verb, response }) {
+      if (verb === 'unknown') return undefined;
+      if (endpoint === 'PUT /volumes/{name:.*}') {
+        return { handle: failWith(() => baseError('not-built-yet', { what: 'updating cluster volumes' })) };
+      }
+      const negotiate = async ({ apiMinor, signal }: Exchange): Promise<Crossing> => {
+        return { endpoint, client: apiMinor, engine: engineMinorFor(apiMinor, await connection.versions(signal)) };
+      };
+      const proxy = response === undefined ? proxyDocument : proxyStream;
+      const handle = (exchange: Exchange) =>
+        forgettingVersions(connection, async () => proxy(upstream, await negotiate(exchange), exchange));
+      const upgrade = (exchange: Exchange, body: Buffer) =>
+        forgettingVersions(connection, async () => proxyUpgrade(upstream, await negotiate(exchange), exchange, body));
+      return response === 'upgrade' ? { handle, upgrade } : { handle };
+    },
     askNetworks: (question) => forgettingVersions(connection, () => askNetworks(connection, question, nameServerFor)),
   };
 }
 
-/** An engine that went away may come back as another one. */
+/** Drops the cached API versions when the engine is unavailable, because it may come back as a different version. */
 async function forgettingVersions<T>(connection: EngineConnection, work: () => Promise<T>): Promise<T> {
   try {
     return await work();
@@ -64,150 +86,117 @@ async function forgettingVersions<T>(connection: EngineConnection, work: () => P
   }
 }
 
-export interface PassageOptions {
-  readonly probing?: Probing;
-  /** Makes the cluster's networks among these known to the engine; gives where containers on them ask for names. */
-  readonly nameServerFor?: NameServerFor | undefined;
+/** Builds the request to the engine. `options` is the request body if it had to be read for translation. */
+async function translateRequest(
+  { nameServerFor }: Upstream,
+  crossing: Crossing,
+  exchange: Exchange,
+): Promise<{ readonly request: Omit<RawRequest, 'signal'>; readonly options: Buffer | undefined }> {
+  const path = enginePath(crossing, exchange);
+  const translated = hasBodyRules(crossing)
+    ? crossBody(crossing, await exchange.readBody(MAX_OPTIONS_BYTES))
+    : undefined;
+  const options = translated && (await onNetworks(crossing, translated, nameServerFor));
+  const isStreamed = options === undefined && exchange.hasBody;
+  const body = isStreamed ? exchange.bodyStream() : (options ?? null);
+  const headers = requestHeaders(exchange.request.headers, isStreamed);
+  return { request: { method: exchange.route.method, path, headers, body }, options };
 }
 
-interface EngineBelow {
-  readonly connection: EngineConnection;
-  readonly probing: Probing;
-  readonly nameServerFor: NameServerFor | undefined;
-}
-
-async function serve(engine: EngineBelow, passed: PassageRequest, response: ServerResponse): Promise<void> {
-  const crossing = await crossingOf(engine.connection, passed);
-  const { request, method, signal } = passed;
-  const path = enginePath(crossing, passed);
-  const sent = hasBodyRules(crossing) ? crossBody(crossing, await readOptions(passed, response)) : undefined;
-  const options = sent && (await onNetworks(crossing, sent, engine.nameServerFor));
-  const body = options ?? (hasBody(request) ? request : null);
-  const headers = requestHeaders(request.headers, body === request);
-  const handed = { crossing, passed, options, sent: { method, path, headers, body, signal } };
-  const { streams, upgrades } = crossing.route;
-  await (streams || upgrades ? serveStream : serveDocument)(engine, handed, response);
-}
-
-interface Handed {
-  readonly crossing: Crossing;
-  readonly passed: PassageRequest;
-  /** The body, where it was read to cross. */
-  readonly options: Buffer | undefined;
-  readonly sent: RawRequest;
-}
-
-/** Says nothing before the document is whole, so that an engine that hangs or ends in the middle of it can still be told of. */
-async function serveDocument(
-  { connection, probing }: EngineBelow,
-  { crossing, sent }: Handed,
-  response: ServerResponse,
-): Promise<void> {
-  const ask = (signal: AbortSignal) => connection.forwardWhole({ ...sent, signal });
-  const { statusCode, headers, body } = await whileAlive(connection, probing, sent.signal, ask);
-  if (statusCode !== 200 || !hasAnswerRules(crossing)) {
-    response.writeHead(statusCode, answerHeaders(headers)).end(body);
-    return;
+/** Buffers the whole response, so that the client gets a proper error if the engine hangs or exits in the middle of it. */
+async function proxyDocument(upstream: Upstream, crossing: Crossing, exchange: Exchange): Promise<ApiResponse> {
+  const { connection, probing } = upstream;
+  const { request } = await translateRequest(upstream, crossing, exchange);
+  const reply = await whileAlive(connection, probing, exchange.signal, (signal) =>
+    connection.forwardWhole({ ...request, signal }),
+  );
+  const headers = answerHeaders(reply.headers);
+  if (reply.statusCode !== 200 || !hasAnswerRules(crossing)) {
+    return { kind: 'bytes', status: reply.statusCode, headers, body: reply.body };
   }
-  const text = Buffer.from(crossAnswer(crossing, body.toString('utf8')));
-  response.writeHead(200, { ...answerHeaders(headers), 'content-length': String(text.length) }).end(text);
+  const body = Buffer.from(crossAnswer(crossing, reply.body.toString('utf8')));
+  return { kind: 'bytes', status: 200, headers: { ...headers, 'content-length': String(body.length) }, body };
 }
 
-/** A stream that has begun waits for an engine that hangs: a build of an hour is not given up for a pause of seconds. */
-async function serveStream(
-  { connection, probing }: EngineBelow,
-  { crossing, passed, options, sent }: Handed,
-  response: ServerResponse,
-): Promise<void> {
-  const { streamType, reply } = await whileAlive(connection, probing, sent.signal, async (signal) => ({
-    streamType: await bridgedStreamType(crossing, { path: passed.path, body: options, signal }, connection),
-    reply: await connection.forward({ ...sent, signal }),
+/** Probes the engine only until the response starts, so that a pause of a few seconds does not abort a long build. */
+async function proxyStream(upstream: Upstream, crossing: Crossing, exchange: Exchange): Promise<ApiResponse> {
+  const { connection, probing } = upstream;
+  const { request, options } = await translateRequest(upstream, crossing, exchange);
+  const { streamType, reply } = await whileAlive(connection, probing, exchange.signal, async (signal) => ({
+    streamType: await bridgedStreamType(crossing, { path: exchange.target.path, body: options, signal }, connection),
+    reply: await connection.forward({ ...request, signal }),
   }));
   const headers = answerHeaders(reply.headers);
   if (streamType !== undefined && reply.statusCode === 200) headers['content-type'] = streamType;
-  response.writeHead(reply.statusCode, headers);
-  // Who follows a stream waits for its head, long before the first byte.
-  response.flushHeaders();
-  await passOn(connection, reply.body, response, sent.signal);
+  return {
+    kind: 'stream',
+    status: reply.statusCode,
+    headers,
+    chunks: streamBody(connection, reply.body, exchange.signal),
+  };
 }
 
-async function passOn(
-  connection: EngineConnection,
-  body: Readable,
-  response: ServerResponse,
-  signal: AbortSignal,
-): Promise<void> {
+async function* streamBody(connection: EngineConnection, body: Readable, signal: AbortSignal): AsyncGenerator<Buffer> {
   try {
-    await pipeline(body, response);
+    yield* body;
   } catch (cause) {
-    // The client gave up: nobody is left to be told.
-    if (signal.aborted || (cause instanceof Error && 'code' in cause && cause.code === 'ERR_STREAM_PREMATURE_CLOSE'))
-      return;
+    if (signal.aborted) throw cause;
+    connection.forgetVersions();
     throw engineError('engine-connection-lost', { address: connection.address, why: 'within an answer', cause });
   }
 }
 
-interface Taken {
-  readonly body: Buffer;
-  readonly socket: Duplex;
-  readonly head: Buffer;
-}
-
-async function serveUpgrade({ connection, probing }: EngineBelow, passed: PassageRequest, taken: Taken): Promise<void> {
-  const crossing = await crossingOf(connection, passed);
-  const { method, signal } = passed;
-  const { body, socket } = taken;
-  const path = enginePath(crossing, passed);
-  const headers = upgradeHeaders(passed.request.headers);
+async function proxyUpgrade(
+  { connection, probing }: Upstream,
+  crossing: Crossing,
+  exchange: Exchange,
+  body: Buffer,
+): Promise<ApiResponse> {
+  const { route, target, signal } = exchange;
+  const request = {
+    method: route.method,
+    path: enginePath(crossing, exchange),
+    headers: upgradeHeaders(exchange.request.headers),
+    body,
+  };
   const { streamType, reply } = await whileAlive(connection, probing, signal, async (until) => ({
-    streamType: await bridgedStreamType(crossing, { path: passed.path, body, signal: until }, connection),
-    reply: await connection.upgrade({ method, path, headers, body, signal: until }),
+    streamType: await bridgedStreamType(crossing, { path: target.path, body, signal: until }, connection),
+    reply: await connection.upgrade({ ...request, signal: until }),
   }));
   if (reply.kind === 'answered') {
-    const read = (until: AbortSignal) => readWhole(addAbortSignal(until, reply.response), MAX_REFUSAL_BYTES);
-    return answerPlainly(reply.response, await whileAlive(connection, probing, signal, read), socket);
+    // The engine did not take over the connection. It returned an error or started the process detached.
+    const read = (until: AbortSignal) => readWhole(addAbortSignal(until, reply.response), MAX_DECLINED_BYTES);
+    const text = Buffer.from(await whileAlive(connection, probing, signal, read));
+    const headers = { ...answerHeaders(reply.response.headers), 'content-length': String(text.length) };
+    return { kind: 'bytes', status: reply.response.statusCode ?? 500, headers, body: text };
   }
-  try {
-    const later = resizeAfterStart(crossing, passed.path, body);
-    if (later !== undefined) await whileAlive(connection, probing, signal, (until) => resize(connection, later, until));
-    const sent = { ...answerHeaders(reply.headers), ...(streamType !== undefined && { 'content-type': streamType }) };
-    const upgraded = { Connection: 'Upgrade', Upgrade: reply.headers.upgrade ?? 'tcp' };
-    socket.write(headText(reply.status, reply.statusText, { ...sent, ...upgraded }));
-    if (reply.head.length > 0) socket.write(reply.head);
-    if (taken.head.length > 0) reply.socket.write(taken.head);
-    await relay(socket, reply.socket, signal);
-  } finally {
-    reply.socket.destroy();
-  }
+  // This also closes the engine's side if the connection is never handed to the client.
+  addAbortSignal(
+    signal,
+    reply.socket.on('error', () => reply.socket.destroy()),
+  );
+  const resizePath = resizeAfterStart(crossing, target.path, body);
+  if (resizePath !== undefined)
+    await whileAlive(connection, probing, signal, (until) => resize(connection, resizePath, until));
+  return {
+    kind: 'upgrade',
+    status: reply.status,
+    statusText: reply.statusText,
+    headers: {
+      ...answerHeaders(reply.headers),
+      ...(streamType !== undefined && { 'content-type': streamType }),
+      Connection: 'Upgrade',
+      Upgrade: reply.headers.upgrade ?? 'tcp',
+    },
+    takeOver: (socket, head) => {
+      if (reply.head.length > 0) socket.write(reply.head);
+      if (head.length > 0) reply.socket.write(head);
+      return relay(socket, reply.socket, signal);
+    },
+  };
 }
 
-/** The engine did not take the connection over: a refusal, or a start in the background. */
-function answerPlainly(response: IncomingMessage, text: string, socket: Duplex): void {
-  const body = Buffer.from(text);
-  const headers = { ...answerHeaders(response.headers), 'content-length': String(body.length), Connection: 'close' };
-  socket.write(headText(response.statusCode ?? 500, response.statusMessage ?? '', headers));
-  socket.end(body);
-}
-
-async function crossingOf(connection: EngineConnection, passed: PassageRequest): Promise<Crossing> {
-  const route = findHandedRoute(passed.method, passed.path);
-  if (route === undefined) throw apiError('page-not-found');
-  const versions = await connection.versions(passed.signal);
-  return { route, client: passed.apiMinor, engine: engineMinorFor(passed.apiMinor, versions) };
-}
-
-function enginePath(crossing: Crossing, { rawPath }: PassageRequest): string {
-  const mark = rawPath.indexOf('?');
-  const path = mark < 0 ? rawPath : rawPath.slice(0, mark);
-  const query = crossQuery(crossing, mark < 0 ? '' : rawPath.slice(mark + 1));
-  return `/v${versionText(crossing.engine)}${path}${query === '' ? '' : `?${query}`}`;
-}
-
-function hasBody({ headers }: IncomingMessage): boolean {
-  return headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0;
-}
-
-async function readOptions(passed: PassageRequest, response: ServerResponse): Promise<Buffer> {
-  const target = { path: passed.path, query: '', apiMinor: passed.apiMinor, params: {} };
-  return Buffer.from(await new Exchange(passed.request, response, target).readBody(MAX_OPTIONS_BYTES));
+function enginePath(crossing: Crossing, { target }: Exchange): string {
+  const query = crossQuery(crossing, target.query);
+  return `/v${versionText(crossing.engine)}${target.rawPath}${query === '' ? '' : `?${query}`}`;
 }

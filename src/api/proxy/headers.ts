@@ -1,5 +1,4 @@
 import type { IncomingHttpHeaders } from 'node:http';
-import { MAX_API_VERSION } from '../http/path.ts';
 
 export type SentHeaders = Record<string, string | string[]>;
 
@@ -38,14 +37,6 @@ export function upgradeHeaders(headers: IncomingHttpHeaders): SentHeaders {
 /** The engine's headers for the client, without those that every answer of ours has already. */
 export function answerHeaders(headers: Readonly<Record<string, string | string[] | undefined>>): SentHeaders {
   return filtered(headers, (name) => !hopHeaders.has(name) && !engineHeaders.has(name));
-}
-
-/** The head of an answer that Node does not write for us, since the socket has left HTTP. */
-export function headText(status: number, statusText: string, headers: SentHeaders): string {
-  const lines = Object.entries({ 'Api-Version': MAX_API_VERSION, ...headers }).flatMap(([name, value]) =>
-    (Array.isArray(value) ? value : [value]).map((one) => `${name}: ${one}\r\n`),
-  );
-  return `HTTP/1.1 ${status} ${statusText}\r\n${lines.join('')}\r\n`;
 }
 
 function filtered(

@@ -5,5 +5,4 @@
  * - Nothing is held but options and the few answers whose fields differ: all else streams, with back-pressure.
  */
 export type { NameServerFor } from './container-dns.ts';
-export { createDockerPassage } from './docker-proxy.ts';
-export { type HandedRoute, handedRoutes, isHandedOver } from './routes.ts';
+export { createDockerProxy } from './docker-proxy.ts';

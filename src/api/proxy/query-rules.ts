@@ -5,7 +5,11 @@ import { apiError } from '../errors.ts';
 import { type Crossing, clientAloneHas, engineAloneHas } from './translation.ts';
 
 /** Parameters of queries that engines below `needs` would ignore. From the Engine API's version history. */
-const newerParameters: ReadonlyArray<{ readonly route: string; readonly name: string; readonly needs: number }> = [
+const newerParameters: ReadonlyArray<{
+  readonly route: Crossing['endpoint'];
+  readonly name: string;
+  readonly needs: number;
+}> = [
   { route: 'POST /containers/create', name: 'platform', needs: 41 },
   { route: 'POST /containers/{id}/stop', name: 'signal', needs: 42 },
   { route: 'POST /containers/{id}/restart', name: 'signal', needs: 42 },
@@ -35,7 +39,7 @@ const falseWords = new Set(['', '0', 'false', 'no', 'none']);
 
 /** The query for the engine; refuses what it is too old for, by name. */
 export function crossQuery(crossing: Crossing, query: string): string {
-  const route = `${crossing.route.method} ${crossing.route.path}`;
+  const route = crossing.endpoint;
   const sent = new URLSearchParams(query);
   for (const rule of newerParameters) {
     if (rule.route !== route || !clientAloneHas(crossing, rule.needs)) continue;

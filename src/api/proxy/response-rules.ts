@@ -28,14 +28,12 @@ const KERNEL_MEMORY_GONE = 42;
 
 /** Whether the engine's answer must be read and rewritten before the client gets it. */
 export function hasAnswerRules(crossing: Crossing): boolean {
-  return (
-    crossing.client !== crossing.engine && bridges[`${crossing.route.method} ${crossing.route.path}`] !== undefined
-  );
+  return crossing.client !== crossing.engine && bridges[crossing.endpoint] !== undefined;
 }
 
 /** The answer's JSON as an engine of the client's version would have written it. */
 export function crossAnswer(crossing: Crossing, text: string): string {
-  const bridge = bridges[`${crossing.route.method} ${crossing.route.path}`];
+  const bridge = bridges[crossing.endpoint];
   return bridge === undefined ? text : `${encodeJson(bridge(crossing, parseExact(text)))}\n`;
 }
 

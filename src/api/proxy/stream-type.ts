@@ -20,8 +20,7 @@ export async function bridgedStreamType(
   passed: { readonly path: string; readonly body: Buffer | undefined; readonly signal: AbortSignal },
   connection: EngineConnection,
 ): Promise<string | undefined> {
-  const { route, client, engine } = crossing;
-  const name = `${route.method} ${route.path}`;
+  const { endpoint: name, client, engine } = crossing;
   if (name !== EXEC_START && !containerStreams.has(name)) return undefined;
   if (engineAloneHas(crossing, MULTIPLEXED_TYPE)) return streamContentType(true, client);
   if (!clientAloneHas(crossing, MULTIPLEXED_TYPE)) return undefined;

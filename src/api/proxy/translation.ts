@@ -1,9 +1,9 @@
 import type { ApiVersions } from '../../engine/docker/index.ts';
-import type { HandedRoute } from './routes.ts';
+import type { EngineEndpoint } from '../engine-routes.ts';
 
 /** A request on its way from a client of one API version to an engine of another. */
 export interface Crossing {
-  readonly route: HandedRoute;
+  readonly endpoint: EngineEndpoint;
   /** Minor of the version that the client speaks. */
   readonly client: number;
   /** Minor of the version in which the engine is asked. */

@@ -1,12 +1,12 @@
 import { nodeRemoval } from '../../control/index.ts';
 import { type Node, type NodeSpec, nameOf, nodeSpecSchema } from '../../model/index.ts';
 import { apiError } from '../errors.ts';
-import { readDocument } from '../http/body.ts';
-import { type Exchange, MAX_SPEC_BYTES } from '../http/exchange.ts';
+import { MAX_SPEC_BYTES, readDocument } from '../http/body.ts';
+import type { Exchange } from '../http/exchange.ts';
 import { allowKeys, anyValue, type Filters, labelsMatch, parseFilters } from '../http/filters.ts';
 import { flag, versionOf } from '../http/query.ts';
-import { type Answer, empty, json, list } from '../http/response.ts';
-import type { Route } from '../http/router.ts';
+import { type ApiResponse, empty, json, list } from '../http/response.ts';
+import { type Route, route } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
 import { findObject } from './lookup.ts';
 import { commit, freshView, managerOf } from './manager-access.ts';
@@ -15,14 +15,14 @@ import { showNode } from './representation.ts';
 
 export function nodeRoutes(ports: ApiPorts): readonly Route[] {
   return [
-    { method: 'GET', path: '/nodes', handle: (exchange) => listNodes(ports, exchange) },
-    { method: 'GET', path: '/nodes/{id}', handle: (exchange) => inspectNode(ports, exchange) },
-    { method: 'POST', path: '/nodes/{id}/update', handle: (exchange) => updateNode(ports, exchange) },
-    { method: 'DELETE', path: '/nodes/{id}', handle: (exchange) => deleteNode(ports, exchange) },
+    route('GET /nodes', 'node', 'list', (exchange) => listNodes(ports, exchange)),
+    route('GET /nodes/{id}', 'node', 'read', (exchange) => inspectNode(ports, exchange)),
+    route('POST /nodes/{id}/update', 'node', 'update', (exchange) => updateNode(ports, exchange)),
+    route('DELETE /nodes/{id}', 'node', 'delete', (exchange) => deleteNode(ports, exchange)),
   ];
 }
 
-async function listNodes(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+async function listNodes(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const filters = parseFilters(exchange.query);
   const view = await freshView(ports.swarm, exchange.signal);
   const matches = nodeFilter(filters);
@@ -30,13 +30,13 @@ async function listNodes(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
   return list(view.list('node'), (node) => (matches(node) ? showNode(manager, node, exchange.apiMinor) : undefined));
 }
 
-async function inspectNode(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+async function inspectNode(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const view = await freshView(ports.swarm, exchange.signal);
   const node = findObject(view, 'node', exchange.param('id'));
   return json(showNode(managerOf(ports.swarm), node, exchange.apiMinor));
 }
 
-async function updateNode(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+async function updateNode(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const sent = await readDocument(exchange, nodeSpecSchema, MAX_SPEC_BYTES);
   const version = versionOf(exchange.query, 'node');
   await commit(ports.swarm, exchange.signal, 'the node', (view) => {
@@ -46,7 +46,7 @@ async function updateNode(ports: ApiPorts, exchange: Exchange): Promise<Answer> 
   return empty();
 }
 
-async function deleteNode(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+async function deleteNode(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const isForced = flag(exchange.query, 'force');
   await commit(ports.swarm, exchange.signal, 'the node', (view, now) =>
     nodeRemoval(view, findObject(view, 'node', exchange.param('id')), isForced, now),

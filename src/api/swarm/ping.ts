@@ -1,16 +1,16 @@
-import type { Answer } from '../http/response.ts';
-import type { Route } from '../http/router.ts';
+import type { ApiResponse } from '../http/response.ts';
+import { type Route, route } from '../http/route.ts';
 import type { ApiPorts, SwarmMembership } from '../ports.ts';
 
 /** `GET` and `HEAD /_ping`: how clients find the version to speak, and whether this node manages a swarm. */
 export function pingRoutes(ports: ApiPorts): readonly Route[] {
   return [
-    { method: 'GET', path: '/_ping', handle: () => pong(ports, 'OK') },
-    { method: 'HEAD', path: '/_ping', handle: () => pong(ports, '') },
+    route('GET /_ping', 'system', 'read', () => pong(ports, 'OK')),
+    route('HEAD /_ping', 'system', 'read', () => pong(ports, '')),
   ];
 }
 
-function pong(ports: ApiPorts, text: string): Answer {
+function pong(ports: ApiPorts, text: string): ApiResponse {
   return {
     kind: 'text',
     status: 200,

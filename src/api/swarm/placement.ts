@@ -1,10 +1,10 @@
 import { explainNode, type NodeAnswer } from '../../control/index.ts';
 import type { Node, ServiceId } from '../../model/index.ts';
-import { type Answer, list } from '../http/response.ts';
-import type { Route } from '../http/router.ts';
+import { type ApiResponse, list } from '../http/response.ts';
+import { type Route, route } from '../http/route.ts';
+import type { ApiPorts } from '../ports.ts';
 import { findObject } from './lookup.ts';
 import { freshView, managerOf } from './manager-access.ts';
-import type { ApiPorts } from '../ports.ts';
 
 /**
  * Of our own, not Docker's: what each node says to one more task of a service, or of a task's spec. An array of `{ID, Hostname, Fits,
@@ -12,28 +12,23 @@ import type { ApiPorts } from '../ports.ts';
  */
 export function placementRoutes(ports: ApiPorts): readonly Route[] {
   return [
-    {
-      method: 'GET',
-      path: '/ruche/services/{id}/placement',
-      handle: async (exchange) => {
-        const view = await freshView(ports.swarm, exchange.signal);
-        const { ID, Internal } = findObject(view, 'service', exchange.param('id'));
-        return answerFor(ports, { serviceId: ID, specVersion: Internal.SpecVersion });
-      },
-    },
-    {
-      method: 'GET',
-      path: '/ruche/tasks/{id}/placement',
-      handle: async (exchange) => {
-        const view = await freshView(ports.swarm, exchange.signal);
-        const { ServiceID, Internal } = findObject(view, 'task', exchange.param('id'));
-        return answerFor(ports, { serviceId: ServiceID, specVersion: Internal.SpecVersion });
-      },
-    },
+    route('GET /ruche/services/{id}/placement', 'service', 'read', async (exchange) => {
+      const view = await freshView(ports.swarm, exchange.signal);
+      const { ID, Internal } = findObject(view, 'service', exchange.param('id'));
+      return answerFor(ports, { serviceId: ID, specVersion: Internal.SpecVersion });
+    }),
+    route('GET /ruche/tasks/{id}/placement', 'task', 'read', async (exchange) => {
+      const view = await freshView(ports.swarm, exchange.signal);
+      const { ServiceID, Internal } = findObject(view, 'task', exchange.param('id'));
+      return answerFor(ports, { serviceId: ServiceID, specVersion: Internal.SpecVersion });
+    }),
   ];
 }
 
-function answerFor(ports: ApiPorts, spec: { readonly serviceId: ServiceId; readonly specVersion: number }): Answer {
+function answerFor(
+  ports: ApiPorts,
+  spec: { readonly serviceId: ServiceId; readonly specVersion: number },
+): ApiResponse {
   const manager = managerOf(ports.swarm);
   return list([...manager.view().list('node')], ({ ID }) => {
     // The view is taken anew: between two nodes other things may be done.

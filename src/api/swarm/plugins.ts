@@ -1,18 +1,17 @@
+import { baseError } from '../../base/index.ts';
 import { apiError } from '../errors.ts';
 import { json } from '../http/response.ts';
-import type { Route } from '../http/router.ts';
+import { failWith, type Route, route } from '../http/route.ts';
 
-/**
- * No plugin can be installed yet, so that there is none: `docker inspect` asks for one by name after everything else, and must hear
- * that it is not there.
- */
+const unsupported = failWith(() => baseError('not-built-yet', { what: 'managing plugins (docker plugin)' }));
+
+/** Plugins cannot be installed. Lookups return 404 instead of 501, because `docker inspect` tries plugins after all other types. */
 export const pluginRoutes: readonly Route[] = [
-  { method: 'GET', path: '/plugins', handle: () => json([]) },
-  {
-    method: 'GET',
-    path: '/plugins/{name:.*}/json',
-    handle: (exchange) => {
-      throw apiError('plugin-unknown', { name: exchange.param('name') });
-    },
-  },
+  route('GET /plugins', 'plugin', 'list', () => json([])),
+  route('GET /plugins/{name:.*}/json', 'plugin', 'read', (exchange) => {
+    throw apiError('plugin-unknown', { name: exchange.param('name') });
+  }),
+  route('GET /plugins/{path:.*}', 'plugin', 'read', unsupported),
+  route('POST /plugins/{path:.*}', 'plugin', 'update', unsupported),
+  route('DELETE /plugins/{path:.*}', 'plugin', 'delete', unsupported),
 ];

@@ -18,12 +18,12 @@ import {
 } from '../../model/index.ts';
 import type { Change } from '../../store/index.ts';
 import { apiError } from '../errors.ts';
-import { readDocument } from '../http/body.ts';
-import { type Exchange, MAX_DATA_BODY_BYTES } from '../http/exchange.ts';
+import { MAX_DATA_BODY_BYTES, readDocument } from '../http/body.ts';
+import type { Exchange } from '../http/exchange.ts';
 import { allowKeys, anyValue, labelsMatch, parseFilters } from '../http/filters.ts';
 import { versionOf } from '../http/query.ts';
-import { type Answer, empty, json, list } from '../http/response.ts';
-import type { Route } from '../http/router.ts';
+import { type ApiResponse, empty, json, list } from '../http/response.ts';
+import { type Route, route } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
 import { findObject } from './lookup.ts';
 import { commit, freshView, managerOf } from './manager-access.ts';
@@ -32,15 +32,15 @@ import { type Shown, showConfig, showSecret } from './representation.ts';
 /** Secrets and configs: made once, and changed in their labels alone. The data of a secret is never shown. */
 export function storedDataRoutes(ports: ApiPorts): readonly Route[] {
   return (['secret', 'config'] as const).flatMap((table): Route[] => [
-    { method: 'GET', path: `/${table}s`, handle: (exchange) => listData(ports, exchange, table) },
-    { method: 'GET', path: `/${table}s/{id}`, handle: (exchange) => inspectData(ports, exchange, table) },
-    { method: 'POST', path: `/${table}s/create`, handle: (exchange) => createData(ports, exchange, table) },
-    { method: 'POST', path: `/${table}s/{id}/update`, handle: (exchange) => updateData(ports, exchange, table) },
-    { method: 'DELETE', path: `/${table}s/{id}`, handle: (exchange) => deleteData(ports, exchange, table) },
+    route(`GET /${table}s`, table, 'list', (exchange) => listData(ports, exchange, table)),
+    route(`GET /${table}s/{id}`, table, 'read', (exchange) => inspectData(ports, exchange, table)),
+    route(`POST /${table}s/create`, table, 'create', (exchange) => createData(ports, exchange, table)),
+    route(`POST /${table}s/{id}/update`, table, 'update', (exchange) => updateData(ports, exchange, table)),
+    route(`DELETE /${table}s/{id}`, table, 'delete', (exchange) => deleteData(ports, exchange, table)),
   ]);
 }
 
-async function listData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<Answer> {
+async function listData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
   const filters = parseFilters(exchange.query);
   const view = await freshView(ports.swarm, exchange.signal);
   allowKeys(filters, 'id', 'name', 'label', ...(table === 'secret' ? ['names'] : []));
@@ -55,12 +55,12 @@ async function listData(ports: ApiPorts, exchange: Exchange, table: PayloadKind)
   });
 }
 
-async function inspectData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<Answer> {
+async function inspectData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
   const view = await freshView(ports.swarm, exchange.signal);
   return json(showData(table, findObject(view, table, exchange.param('id')), exchange.apiMinor));
 }
 
-async function createData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<Answer> {
+async function createData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
   const sent = await readSpec(exchange, table);
   managerOf(ports.swarm);
   const { Data = '', ...Spec } = (table === 'secret' ? acceptSecretSpec : acceptConfigSpec)(sent, exchange.apiMinor);
@@ -84,7 +84,7 @@ async function createData(ports: ApiPorts, exchange: Exchange, table: PayloadKin
   return json({ ID: id }, 201);
 }
 
-async function updateData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<Answer> {
+async function updateData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
   const sent = canonicalSecretSpec(await readSpec(exchange, table), exchange.apiMinor);
   const index = versionOf(exchange.query, table);
   await commit(ports.swarm, exchange.signal, `the ${table}`, (view) => {
@@ -101,7 +101,7 @@ async function updateData(ports: ApiPorts, exchange: Exchange, table: PayloadKin
   return empty();
 }
 
-async function deleteData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<Answer> {
+async function deleteData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
   await commit(ports.swarm, exchange.signal, `the ${table}`, (view) => {
     const { ID: id, Spec } = findObject(view, table, exchange.param('id'));
     checkUnused(table, { id, name: Spec.Name ?? '' }, view.find('service', table, id));

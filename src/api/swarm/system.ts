@@ -1,8 +1,8 @@
 import { storeError } from '../../store/index.ts';
 import type { Exchange } from '../http/exchange.ts';
-import type { Answer } from '../http/response.ts';
+import type { ApiResponse } from '../http/response.ts';
 import { json } from '../http/response.ts';
-import type { Route } from '../http/router.ts';
+import { type Route, route } from '../http/route.ts';
 import type { ApiPorts, SwarmMembership } from '../ports.ts';
 import { brakeWarnings } from './brake-warning.ts';
 import { type Shown, showCluster } from './representation.ts';
@@ -17,10 +17,10 @@ type SwarmInfo = Shown & { readonly Managers?: number };
 
 /** `GET /info`: this machine, its engine, and where it stands in the swarm. */
 export function infoRoutes(ports: ApiPorts): readonly Route[] {
-  return [{ method: 'GET', path: '/info', handle: (exchange) => info(ports, exchange) }];
+  return [route('GET /info', 'system', 'read', (exchange) => info(ports, exchange))];
 }
 
-async function info(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+async function info(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const engine = await ports.engineInfo.info(exchange.signal);
   const { Managers, ...Swarm } = swarmInfo(ports, exchange.apiMinor);
   const manager = ports.swarm.manager();

@@ -3,8 +3,8 @@ import type { View } from '../../store/index.ts';
 import { apiError } from '../errors.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { allowKeys, anyValue, type Filters, labelsMatch, parseFilters } from '../http/filters.ts';
-import { type Answer, json, list } from '../http/response.ts';
-import type { Route } from '../http/router.ts';
+import { type ApiResponse, json, list } from '../http/response.ts';
+import { type Route, route } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
 import { findObject, taskName } from './lookup.ts';
 import { freshView, managerOf } from './manager-access.ts';
@@ -14,12 +14,12 @@ import { isUpToDate } from './up-to-date.ts';
 
 export function taskRoutes(ports: ApiPorts): readonly Route[] {
   return [
-    { method: 'GET', path: '/tasks', handle: (exchange) => listTasks(ports, exchange) },
-    { method: 'GET', path: '/tasks/{id}', handle: (exchange) => inspectTask(ports, exchange) },
+    route('GET /tasks', 'task', 'list', (exchange) => listTasks(ports, exchange)),
+    route('GET /tasks/{id}', 'task', 'read', (exchange) => inspectTask(ports, exchange)),
   ];
 }
 
-async function listTasks(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+async function listTasks(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const filters = parseFilters(exchange.query);
   const view = await freshView(ports.swarm, exchange.signal);
   const manager = managerOf(ports.swarm);
@@ -32,7 +32,7 @@ async function listTasks(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
   });
 }
 
-async function inspectTask(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+async function inspectTask(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const view = await freshView(ports.swarm, exchange.signal);
   const task = findObject(view, 'task', exchange.param('id'));
   return json(showTask(view, withKeptPorts(view, task, keptPorts(view)), exchange.apiMinor));

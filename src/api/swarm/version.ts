@@ -1,11 +1,11 @@
-import { json } from '../http/response.ts';
 import { MAX_API_VERSION, MIN_API_VERSION } from '../http/path.ts';
-import type { Route } from '../http/router.ts';
+import { json } from '../http/response.ts';
+import { type Route, route } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
 
 /** `GET /version`: ours first among the components, then what we stand on. */
 export function versionRoutes(ports: ApiPorts): readonly Route[] {
-  return [{ method: 'GET', path: '/version', handle: () => json(versionDocument(ports)) }];
+  return [route('GET /version', 'system', 'read', () => json(versionDocument(ports)))];
 }
 
 function versionDocument(ports: ApiPorts): Readonly<Record<string, unknown>> {

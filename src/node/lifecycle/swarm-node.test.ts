@@ -50,12 +50,7 @@ function open(clock: Clock = systemClock()): Promise<SwarmNode> {
     engine,
     archives: engine,
     network: { ...noNetwork, tasks },
-    passage: {
-      takes: () => false,
-      upgrades: () => false,
-      serve: () => Promise.reject(apiError('page-not-found')),
-      serveUpgrade: () => Promise.reject(apiError('page-not-found')),
-    },
+    apiBackend: { handlersFor: () => undefined },
     info: { info: () => Promise.reject(apiError('page-not-found')) },
     components: [],
     close: () => Promise.resolve(),

@@ -1,5 +1,5 @@
 import type { AgentNetwork } from '../../agent/index.ts';
-import type { EngineInfoPort, EnginePassage } from '../../api/index.ts';
+import type { EngineBackend, EngineInfoPort } from '../../api/index.ts';
 import type { Engine, ImageArchives } from '../../engine/index.ts';
 import type { NetworkId, TaskId } from '../../model/index.ts';
 import type { AttachableNetwork, ContainerOfAttachment } from '../../rpc/index.ts';
@@ -9,7 +9,7 @@ export interface NodeEngine {
   readonly engine: Engine;
   readonly archives: ImageArchives;
   /** Its container and image endpoints. */
-  readonly passage: EnginePassage;
+  readonly apiBackend: EngineBackend;
   /** What `docker info` and `docker version` say of it. */
   readonly info: Pick<EngineInfoPort, 'info' | 'watchEvents'>;
   readonly components: ReadonlyArray<{ readonly Name: string; readonly Version: string }>;

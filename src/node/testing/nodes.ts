@@ -45,7 +45,7 @@ export class TestNodes {
       engine,
       archives: engine,
       network: noNetwork,
-      passage: { takes: () => false, upgrades: () => false, serve: nothing, serveUpgrade: nothing },
+      apiBackend: { handlersFor: () => undefined },
       info: { info: nothing },
       components: [],
       close: () => Promise.resolve(),

@@ -5,10 +5,12 @@ import { request as httpRequest, type Server } from 'node:http';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { engineRoutes } from '../../../src/api/engine-routes.ts';
 import { standardHeaders } from '../../../src/api/http/response-writer.ts';
+import { route } from '../../../src/api/http/route.ts';
 import { Router } from '../../../src/api/http/router.ts';
 import { createHttpServer } from '../../../src/api/http/server.ts';
-import { createDockerPassage } from '../../../src/api/proxy/index.ts';
+import { createDockerProxy } from '../../../src/api/proxy/index.ts';
 import { EngineConnection, parseEngineAddress } from '../../../src/engine/docker/index.ts';
 import { type Dockerd, requiresDockerd, startDockerd } from '../../support/dockerd.ts';
 
@@ -27,14 +29,21 @@ describe('the docker CLI in front of an older engine', requiresDockerd, () => {
     connection = new EngineConnection(parseEngineAddress(dockerd.socket));
     const pong = () => ({ kind: 'text', status: 200, text: 'OK', headers: { Swarm: 'inactive' } }) as const;
     const router = new Router([
-      { method: 'GET', path: '/_ping', handle: pong },
-      { method: 'HEAD', path: '/_ping', handle: pong },
+      route('GET /_ping', 'system', 'read', pong),
+      route('HEAD /_ping', 'system', 'read', pong),
+      ...engineRoutes(createDockerProxy(connection)),
     ]);
     const noted: unknown[] = [];
     const log = { warn: (facts: unknown) => noted.push(facts), error: (facts: unknown) => noted.push(facts) };
-    const passage = createDockerPassage(connection);
     const standard = standardHeaders('0.0.0');
-    server = createHttpServer({ router, fallback: new Router([]), passage, log, standard, stopping: stopping.signal });
+    server = createHttpServer({
+      router,
+      middleware: [],
+      transport: { kind: 'unix' },
+      log,
+      standard,
+      stopping: stopping.signal,
+    });
     host = join(dockerd.directory, 'api.sock');
     server.listen(host);
     await once(server, 'listening');

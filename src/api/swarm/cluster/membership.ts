@@ -5,17 +5,17 @@ import {
   swarmJoinRequestSchema,
 } from '../../../model/index.ts';
 import { apiError } from '../../errors.ts';
-import { readDocument } from '../../http/body.ts';
-import { type Exchange, MAX_SPEC_BYTES } from '../../http/exchange.ts';
+import { MAX_SPEC_BYTES, readDocument } from '../../http/body.ts';
+import type { Exchange } from '../../http/exchange.ts';
 import { flag } from '../../http/query.ts';
-import { type Answer, empty, json } from '../../http/response.ts';
+import { type ApiResponse, empty, json } from '../../http/response.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { managerOf } from '../manager-access.ts';
 import { requireListenAddress, resolveAddresses, stayingAt } from './addresses.ts';
 import { acceptInit, availabilityOf } from './spec.ts';
 
 /** `POST /swarm/init`: everything is checked before anything is made. Answers the node's id. */
-export async function initSwarm(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+export async function initSwarm(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const sent: SwarmInitRequest = await readDocument(exchange, swarmInitRequestSchema, MAX_SPEC_BYTES);
   const membership = ports.swarm.membership();
   const { kind } = membership;
@@ -36,7 +36,7 @@ export async function initSwarm(ports: ApiPorts, exchange: Exchange): Promise<An
 }
 
 /** `POST /swarm/join`. */
-export async function joinSwarm(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+export async function joinSwarm(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const sent: SwarmJoinRequest = await readDocument(exchange, swarmJoinRequestSchema, MAX_SPEC_BYTES);
   const isMember = ports.swarm.membership().kind !== 'inactive';
   if (isMember && !ports.swarm.hasLostManagers(sent.JoinToken ?? '')) throw apiError('already-in-swarm');
@@ -49,7 +49,7 @@ export async function joinSwarm(ports: ApiPorts, exchange: Exchange): Promise<An
 }
 
 /** `POST /swarm/leave`. A manager leaves only by force: its cluster's state may go with it. */
-export async function leaveSwarm(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+export async function leaveSwarm(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   if (ports.swarm.membership().kind === 'inactive') throw apiError('not-in-swarm');
   if (!flag(exchange.query, 'force') && !isDemoted(ports)) refuseManager(ports);
   await ports.swarm.leave(exchange.signal);

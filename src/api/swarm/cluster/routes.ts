@@ -2,11 +2,11 @@ import type { Cluster, SwarmSpec, SwarmUnlockRequest } from '../../../model/inde
 import { acceptSwarmSpec, swarmSpecSchema, swarmUnlockRequestSchema } from '../../../model/index.ts';
 import { storeError, type Transaction, type View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
-import { readDocument } from '../../http/body.ts';
-import { type Exchange, MAX_SPEC_BYTES } from '../../http/exchange.ts';
+import { MAX_SPEC_BYTES, readDocument } from '../../http/body.ts';
+import type { Exchange } from '../../http/exchange.ts';
 import { plainStrictFlag, versionOf } from '../../http/query.ts';
-import { type Answer, empty, json } from '../../http/response.ts';
-import type { Route } from '../../http/router.ts';
+import { type ApiResponse, empty, json } from '../../http/response.ts';
+import { type Route, route } from '../../http/route.ts';
 import type { ApiPorts, SwarmControl } from '../../ports.ts';
 import { commit, freshView, managerOf } from '../manager-access.ts';
 import { showSwarm } from '../representation.ts';
@@ -14,22 +14,22 @@ import { initSwarm, joinSwarm, leaveSwarm } from './membership.ts';
 
 export function swarmRoutes(ports: ApiPorts): readonly Route[] {
   return [
-    { method: 'POST', path: '/swarm/init', handle: (exchange) => initSwarm(ports, exchange) },
-    { method: 'POST', path: '/swarm/join', handle: (exchange) => joinSwarm(ports, exchange) },
-    { method: 'POST', path: '/swarm/leave', handle: (exchange) => leaveSwarm(ports, exchange) },
-    { method: 'GET', path: '/swarm', handle: (exchange) => inspectSwarm(ports, exchange) },
-    { method: 'POST', path: '/swarm/update', handle: (exchange) => updateSwarm(ports, exchange) },
-    { method: 'GET', path: '/swarm/unlockkey', handle: (exchange) => unlockKey(ports, exchange) },
-    { method: 'POST', path: '/swarm/unlock', handle: (exchange) => unlock(ports, exchange) },
+    route('POST /swarm/init', 'cluster', 'create', (exchange) => initSwarm(ports, exchange)),
+    route('POST /swarm/join', 'cluster', 'update', (exchange) => joinSwarm(ports, exchange)),
+    route('POST /swarm/leave', 'cluster', 'update', (exchange) => leaveSwarm(ports, exchange)),
+    route('GET /swarm', 'cluster', 'read', (exchange) => inspectSwarm(ports, exchange)),
+    route('POST /swarm/update', 'cluster', 'update', (exchange) => updateSwarm(ports, exchange)),
+    route('GET /swarm/unlockkey', 'cluster', 'export', (exchange) => unlockKey(ports, exchange)),
+    route('POST /swarm/unlock', 'cluster', 'update', (exchange) => unlock(ports, exchange)),
   ];
 }
 
-async function inspectSwarm(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+async function inspectSwarm(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const view = await freshView(ports.swarm, exchange.signal);
   return json(showSwarm(clusterOf(view), exchange.apiMinor));
 }
 
-async function updateSwarm(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+async function updateSwarm(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const sent: SwarmSpec = await readDocument(exchange, swarmSpecSchema, MAX_SPEC_BYTES);
   const version = versionOf(exchange.query, 'swarm');
   const rotation = {
@@ -77,12 +77,12 @@ function freshTokens(control: SwarmControl, rotation: { readonly worker: boolean
 }
 
 /** Empty while managers are not to lock. */
-async function unlockKey(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+async function unlockKey(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const view = await freshView(ports.swarm, exchange.signal);
   return json({ UnlockKey: clusterOf(view).Internal.UnlockKey ?? '' });
 }
 
-async function unlock(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+async function unlock(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const sent: SwarmUnlockRequest = await readDocument(exchange, swarmUnlockRequestSchema, MAX_SPEC_BYTES);
   if (ports.swarm.membership().kind !== 'locked') {
     managerOf(ports.swarm);

@@ -3,8 +3,8 @@ import type { View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { streamContentType } from '../../http/raw-stream.ts';
-import type { Answer } from '../../http/response.ts';
-import type { Route } from '../../http/router.ts';
+import type { ApiResponse } from '../../http/response.ts';
+import { type Route, unboundedRoute } from '../../http/route.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { findObject } from '../lookup.ts';
 import { managerOf } from '../manager-access.ts';
@@ -16,17 +16,12 @@ import { type OpenTaskLog, type TaskLogItem, TaskStreams } from './task-streams.
 /** Logs of a service's tasks and of one task, framed as Docker frames them. */
 export function logRoutes(ports: ApiPorts): readonly Route[] {
   return [
-    {
-      method: 'GET',
-      path: '/services/{id}/logs',
-      deadline: 'unbounded',
-      handle: (exchange) => serviceLogs(ports, exchange),
-    },
-    { method: 'GET', path: '/tasks/{id}/logs', deadline: 'unbounded', handle: (exchange) => taskLogs(ports, exchange) },
+    unboundedRoute('GET /services/{id}/logs', 'service', 'logs', (exchange) => serviceLogs(ports, exchange)),
+    unboundedRoute('GET /tasks/{id}/logs', 'task', 'logs', (exchange) => taskLogs(ports, exchange)),
   ];
 }
 
-function serviceLogs(ports: ApiPorts, exchange: Exchange): Answer {
+function serviceLogs(ports: ApiPorts, exchange: Exchange): ApiResponse {
   const request = parseLogRequest(exchange.query);
   const view = managerOf(ports.swarm).view();
   const service = findObject(view, 'service', exchange.param('id'));
@@ -38,7 +33,7 @@ function serviceLogs(ports: ApiPorts, exchange: Exchange): Answer {
   return answer(ports, items, { request, isRaw }, exchange);
 }
 
-function taskLogs(ports: ApiPorts, exchange: Exchange): Answer {
+function taskLogs(ports: ApiPorts, exchange: Exchange): ApiResponse {
   const request = parseLogRequest(exchange.query);
   const view = managerOf(ports.swarm).view();
   const task = findObject(view, 'task', exchange.param('id'));
@@ -62,7 +57,7 @@ function answer(
   items: AsyncIterable<TaskLogItem>,
   { request, isRaw }: { readonly request: LogRequest; readonly isRaw: boolean },
   exchange: Exchange,
-): Answer {
+): ApiResponse {
   return {
     kind: 'stream',
     status: 200,

@@ -19,9 +19,9 @@ import {
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
-import { readDocument } from '../../http/body.ts';
-import { type Exchange, MAX_SPEC_BYTES } from '../../http/exchange.ts';
-import { type Answer, json } from '../../http/response.ts';
+import { MAX_SPEC_BYTES, readDocument } from '../../http/body.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { type ApiResponse, json } from '../../http/response.ts';
 import type { ApiPorts, SwarmControl } from '../../ports.ts';
 import { commit, managerOf } from '../manager-access.ts';
 import { whenAllocated } from './allocated.ts';
@@ -33,7 +33,7 @@ import { creationWarning, hasDriver } from './warnings.ts';
 const machineNetworks = new Set(['bridge', 'host', 'none', 'docker_gwbridge']);
 
 /** `POST /networks/create`: one of the swarm, which has its subnet when this answers, or one of the machine's own engine. */
-export async function createNetwork(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+export async function createNetwork(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const sent = await readDocument(exchange, networkCreateSchema, MAX_SPEC_BYTES);
   if ((sent.Name ?? '') === '') throw modelError('network-name-invalid', { name: '' });
   if (!isForSwarm(sent)) return json(await askLocal(ports, exchange, { method: 'POST', body: sent }), 201);

@@ -3,7 +3,7 @@ import type { Network, Service } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { strictFlag } from '../../http/query.ts';
-import { type Answer, json } from '../../http/response.ts';
+import { type ApiResponse, json } from '../../http/response.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { taskName } from '../lookup.ts';
 import { freshView } from '../manager-access.ts';
@@ -18,7 +18,7 @@ import { shownOnWorker } from './worker.ts';
 const LOCAL_ID = /^[0-9a-f]{64}$/;
 
 /** `GET /networks/{id}`: with `scope` of one kind only, with `verbose` also who uses it and how many addresses are left. */
-export async function inspectNetwork(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+export async function inspectNetwork(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const id = exchange.param('id');
   const isVerbose = strictFlag(exchange.query, 'verbose');
   const scope = exchange.query.get('scope') ?? '';

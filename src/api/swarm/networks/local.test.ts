@@ -10,7 +10,7 @@ async function call(method: string, path: string, id: string, body = '') {
   };
   const ports = {
     swarm: { manager: () => undefined, membership: () => ({ kind: 'inactive' }) },
-    passage: { askNetworks },
+    engine: { askNetworks },
   };
   const exchange = {
     apiMinor: 41,

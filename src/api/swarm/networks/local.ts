@@ -27,10 +27,10 @@ export function localPath(id: string): string {
 export async function askLocal(ports: ApiPorts, exchange: Exchange, question: Question): Promise<unknown> {
   const { method, path = '/create', query = '', body } = question;
   const { apiMinor, signal } = exchange;
-  if (ports.passage?.askNetworks === undefined)
+  if (ports.engine?.askNetworks === undefined)
     throw baseError('not-built-yet', { what: 'networks of one machine (docker network)' });
   const text = question.text ?? (body === undefined ? undefined : encodeJson(body));
-  return await ports.passage.askNetworks({ method, path: `/networks${path}`, query, body: text, apiMinor, signal });
+  return await ports.engine.askNetworks({ method, path: `/networks${path}`, query, body: text, apiMinor, signal });
 }
 
 /**
@@ -38,7 +38,7 @@ export async function askLocal(ports: ApiPorts, exchange: Exchange, question: Qu
  * managers alone: a manager knows them itself, and the engine may keep one a little longer.
  */
 export async function findLocal(ports: ApiPorts, exchange: Exchange, id: string): Promise<Shown | undefined> {
-  if (ports.passage?.askNetworks === undefined) return undefined;
+  if (ports.engine?.askNetworks === undefined) return undefined;
   try {
     // The Engine API's own shape.
     const network = (await askLocal(ports, exchange, { method: 'GET', path: localPath(id) })) as Shown;
@@ -51,7 +51,7 @@ export async function findLocal(ports: ApiPorts, exchange: Exchange, id: string)
 
 /** The networks of this machine's own engine that pass the request's filters; where this node is no manager, also those of the swarm that it has. */
 export async function listLocal(ports: ApiPorts, exchange: Exchange): Promise<readonly Shown[]> {
-  if (ports.passage?.askNetworks === undefined) return [];
+  if (ports.engine?.askNetworks === undefined) return [];
   const filters = exchange.query.get('filters');
   const query = filters === null ? '' : `?${new URLSearchParams({ filters })}`;
   // The Engine API's own shape.

@@ -5,7 +5,7 @@ import type { Transaction, View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { allowKeys, type Filters, labelsMatch, parseFilters } from '../../http/filters.ts';
-import { type Answer, empty, json } from '../../http/response.ts';
+import { type ApiResponse, empty, json } from '../../http/response.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { commit, managerOf } from '../manager-access.ts';
 import { findNetwork } from './find.ts';
@@ -15,7 +15,7 @@ import { askLocal, findLocal, localPath } from './local.ts';
 const builtIn = new Set(['bridge', 'host', 'none']);
 
 /** `DELETE /networks/{id}` */
-export async function deleteNetwork(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+export async function deleteNetwork(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const id = exchange.param('id');
   if (builtIn.has(id)) throw apiError('network-predefined', { name: id });
   const view = ports.swarm.manager()?.view();
@@ -58,7 +58,7 @@ export function isUsed(view: View, network: Network): boolean {
 }
 
 /** `POST /networks/prune`: the swarm's networks that nothing uses, but for that of published ports, and the engine's. */
-export async function pruneNetworks(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+export async function pruneNetworks(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const filters = parseFilters(exchange.query);
   allowKeys(filters, 'label', 'label!', 'until');
   const removed: string[] = [];
@@ -69,7 +69,7 @@ export async function pruneNetworks(ports: ApiPorts, exchange: Exchange): Promis
     if ((instantOf(network.CreatedAt) ?? 0) >= before) continue;
     if (await removeUnused(ports, exchange, network)) removed.push(network.Spec.Name ?? network.ID);
   }
-  if (ports.passage?.askNetworks !== undefined) {
+  if (ports.engine?.askNetworks !== undefined) {
     const query = exchange.query.toString();
     const answer = await askLocal(ports, exchange, { method: 'POST', path: '/prune', query: query && `?${query}` });
     // The Engine API's own shape.

@@ -1,7 +1,7 @@
-import { readJsonText } from '../../http/body.ts';
-import { type Answer, empty, json } from '../../http/response.ts';
-import { type Exchange, MAX_SPEC_BYTES } from '../../http/exchange.ts';
-import type { Route } from '../../http/router.ts';
+import { MAX_SPEC_BYTES, readJsonText } from '../../http/body.ts';
+import type { Exchange } from '../../http/exchange.ts';
+import { type ApiResponse, empty, json } from '../../http/response.ts';
+import { type Route, route } from '../../http/route.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { createNetwork } from './create.ts';
 import { findNetwork } from './find.ts';
@@ -13,18 +13,18 @@ import { deleteNetwork, pruneNetworks } from './remove.ts';
 /** Networks: those of the swarm, and those that this machine's own engine has beside them. */
 export function networkRoutes(ports: ApiPorts): readonly Route[] {
   return [
-    { method: 'GET', path: '/networks', handle: (exchange) => listNetworks(ports, exchange) },
-    { method: 'POST', path: '/networks/create', handle: (exchange) => createNetwork(ports, exchange) },
-    { method: 'POST', path: '/networks/prune', handle: (exchange) => pruneNetworks(ports, exchange) },
-    { method: 'GET', path: '/networks/{id}', handle: (exchange) => inspectNetwork(ports, exchange) },
-    { method: 'DELETE', path: '/networks/{id}', handle: (exchange) => deleteNetwork(ports, exchange) },
-    { method: 'POST', path: '/networks/{id}/connect', handle: (exchange) => join(ports, exchange, 'connect') },
-    { method: 'POST', path: '/networks/{id}/disconnect', handle: (exchange) => join(ports, exchange, 'disconnect') },
+    route('GET /networks', 'network', 'list', (exchange) => listNetworks(ports, exchange)),
+    route('POST /networks/create', 'network', 'create', (exchange) => createNetwork(ports, exchange)),
+    route('POST /networks/prune', 'network', 'delete', (exchange) => pruneNetworks(ports, exchange)),
+    route('GET /networks/{id}', 'network', 'read', (exchange) => inspectNetwork(ports, exchange)),
+    route('DELETE /networks/{id}', 'network', 'delete', (exchange) => deleteNetwork(ports, exchange)),
+    route('POST /networks/{id}/connect', 'network', 'update', (exchange) => join(ports, exchange, 'connect')),
+    route('POST /networks/{id}/disconnect', 'network', 'update', (exchange) => join(ports, exchange, 'disconnect')),
   ];
 }
 
 /** Connects a container to a network of its own engine, or takes it off. */
-async function join(ports: ApiPorts, exchange: Exchange, how: 'connect' | 'disconnect'): Promise<Answer> {
+async function join(ports: ApiPorts, exchange: Exchange, how: 'connect' | 'disconnect'): Promise<ApiResponse> {
   const text = await readJsonText(exchange, MAX_SPEC_BYTES);
   const id = exchange.param('id');
   const view = ports.swarm.manager()?.view();

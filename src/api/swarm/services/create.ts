@@ -1,7 +1,7 @@
 import { newId, randomName, type Service, type ServiceId, timestamp, withNextRun } from '../../../model/index.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
-import type { Answer } from '../../http/response.ts';
+import type { ApiResponse } from '../../http/response.ts';
 import { json } from '../../http/response.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { commit, managerOf } from '../manager-access.ts';
@@ -12,7 +12,7 @@ import { serviceWarnings } from './warnings.ts';
 const WARNINGS_SINCE_MINOR = 42;
 
 /** `POST /services/create`. */
-export async function createService(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+export async function createService(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const sent = await readServiceSpec(exchange);
   const id = newId(ports.random) as ServiceId; // a new id is of the kind that it is made for
   const credentials = credentialsOf(exchange);

@@ -1,15 +1,15 @@
 import { restOf } from '../../../control/index.ts';
 import type { Service } from '../../../model/index.ts';
 import { serviceModeKind, withDefaults } from '../../../model/index.ts';
-import { allowKeys, anyValue, type Filters, labelsMatch, parseFilters } from '../../http/filters.ts';
-import { type Answer, empty, json, list } from '../../http/response.ts';
 import type { Exchange } from '../../http/exchange.ts';
+import { allowKeys, anyValue, type Filters, labelsMatch, parseFilters } from '../../http/filters.ts';
 import { strictFlag } from '../../http/query.ts';
-import type { Route } from '../../http/router.ts';
-import { keptPorts } from '../port-conflicts.ts';
+import { type ApiResponse, empty, json, list } from '../../http/response.ts';
+import { type Route, route } from '../../http/route.ts';
+import type { ApiPorts } from '../../ports.ts';
 import { findObject } from '../lookup.ts';
 import { commit, freshView, managerOf } from '../manager-access.ts';
-import type { ApiPorts } from '../../ports.ts';
+import { keptPorts } from '../port-conflicts.ts';
 import { showService } from '../representation.ts';
 import { createService } from './create.ts';
 import { serviceStatus } from './status.ts';
@@ -20,15 +20,15 @@ const STATUS_SINCE_MINOR = 41;
 
 export function serviceRoutes(ports: ApiPorts): readonly Route[] {
   return [
-    { method: 'GET', path: '/services', handle: (exchange) => listServices(ports, exchange) },
-    { method: 'POST', path: '/services/create', handle: (exchange) => createService(ports, exchange) },
-    { method: 'GET', path: '/services/{id}', handle: (exchange) => inspectService(ports, exchange) },
-    { method: 'POST', path: '/services/{id}/update', handle: (exchange) => updateService(ports, exchange) },
-    { method: 'DELETE', path: '/services/{id}', handle: (exchange) => deleteService(ports, exchange) },
+    route('GET /services', 'service', 'list', (exchange) => listServices(ports, exchange)),
+    route('POST /services/create', 'service', 'create', (exchange) => createService(ports, exchange)),
+    route('GET /services/{id}', 'service', 'read', (exchange) => inspectService(ports, exchange)),
+    route('POST /services/{id}/update', 'service', 'update', (exchange) => updateService(ports, exchange)),
+    route('DELETE /services/{id}', 'service', 'delete', (exchange) => deleteService(ports, exchange)),
   ];
 }
 
-async function listServices(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+async function listServices(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const filters = parseFilters(exchange.query, 'malformed-service-filters');
   const withStatus = strictFlag(exchange.query, 'status') && exchange.apiMinor >= STATUS_SINCE_MINOR;
   const view = await freshView(ports.swarm, exchange.signal);
@@ -42,7 +42,7 @@ async function listServices(ports: ApiPorts, exchange: Exchange): Promise<Answer
   });
 }
 
-async function inspectService(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+async function inspectService(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const wantsDefaults = strictFlag(exchange.query, 'insertDefaults');
   const view = await freshView(ports.swarm, exchange.signal);
   const service = findObject(view, 'service', exchange.param('id'));
@@ -52,7 +52,7 @@ async function inspectService(ports: ApiPorts, exchange: Exchange): Promise<Answ
   return json(KeptPorts.length === 0 ? plain : { ...plain, Status: { KeptPorts } });
 }
 
-async function deleteService(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+async function deleteService(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   await commit(ports.swarm, exchange.signal, 'the service', (view, now) => {
     const { ID: id, Endpoint, Internal } = findObject(view, 'service', exchange.param('id'));
     const ips = (Endpoint?.VirtualIPs ?? []).map(({ NetworkID, Addr }) => ({ Network: NetworkID, Addresses: [Addr] }));

@@ -11,8 +11,8 @@ import {
   unbuiltField,
 } from '../../../model/index.ts';
 import type { Precondition, View } from '../../../store/index.ts';
-import { readDocument } from '../../http/body.ts';
-import { type Exchange, MAX_SPEC_BYTES } from '../../http/exchange.ts';
+import { MAX_SPEC_BYTES, readDocument } from '../../http/body.ts';
+import type { Exchange } from '../../http/exchange.ts';
 import { checkPorts, networksStillFit, withNetworkIds } from './networks.ts';
 
 export function readServiceSpec(exchange: Exchange): Promise<ServiceSpec> {

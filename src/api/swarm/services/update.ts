@@ -12,7 +12,7 @@ import type { Transaction, View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { versionOf } from '../../http/query.ts';
-import type { Answer } from '../../http/response.ts';
+import type { ApiResponse } from '../../http/response.ts';
 import { json } from '../../http/response.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { findObject } from '../lookup.ts';
@@ -33,7 +33,7 @@ interface UpdateRequest {
 }
 
 /** `POST /services/{id}/update`: a whole new spec, or the previous one back. The body is checked even for a rollback. */
-export async function updateService(ports: ApiPorts, exchange: Exchange): Promise<Answer> {
+export async function updateService(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const sent = await readServiceSpec(exchange);
   const version = versionOf(exchange.query, 'service');
   managerOf(ports.swarm);

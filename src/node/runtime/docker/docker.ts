@@ -1,6 +1,6 @@
 import { pause } from '../../../agent/index.ts';
 import type { ApiEvent, EngineInfo } from '../../../api/index.ts';
-import { createDockerPassage } from '../../../api/proxy/index.ts';
+import { createDockerProxy } from '../../../api/proxy/index.ts';
 import type { Clock } from '../../../base/index.ts';
 import {
   DockerEngine,
@@ -74,7 +74,7 @@ export async function openDocker({ configuration, clock, log }: EngineContext): 
   return {
     engine,
     archives: engine,
-    passage: createDockerPassage(forClients, { nameServerFor: networks.nameServerFor }),
+    apiBackend: createDockerProxy(forClients, { nameServerFor: networks.nameServerFor }),
     info: {
       info: (signal) => facts.current(signal),
       watchEvents: (listener) => {

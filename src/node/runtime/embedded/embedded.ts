@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { join, resolve as resolvePath } from 'node:path';
-import { createLocalPassage } from '../../../api/engine/index.ts';
+import { createEmbeddedBackend } from '../../../api/engine/index.ts';
 import type { ApiEvent } from '../../../api/index.ts';
 import {
   type ImageEvent,
@@ -79,7 +79,7 @@ export async function openEmbedded(context: EngineContext): Promise<NodeEngine> 
   return {
     engine,
     archives: archivesOf(images),
-    passage: createLocalPassage(engine, localImages(images), configNetworks),
+    apiBackend: createEmbeddedBackend(engine, localImages(images), configNetworks),
     info: {
       info: () => embeddedInfo({ engine, images, configuration, version, now: clock.now() }),
       watchEvents: (listener) => {
