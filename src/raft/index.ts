@@ -9,7 +9,7 @@
  *     chunksToSend, chunksToStore: snapshots, over the bulk connection; see effects.ts }
  *
  * Inputs: `step` each message, `tick`, `propose`, `read`, `disconnected`, … many to a turn under load. Always: one leader a term; what is
- * committed stays; a read sees what was committed before it, whatever the clocks do. A throw that is no `Refusal` ends the process.
+ * committed stays; a read sees what was committed before it, whatever the clocks do. Any error but a `RucheError` ends the process.
  */
 export { type Configuration, isMember } from './configuration.ts';
 export type { Effects } from './effects.ts';

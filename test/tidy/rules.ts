@@ -16,7 +16,7 @@ export const allowedImports: Readonly<Record<string, readonly string[]>> = {
   replication: ['base', 'os', 'model', 'store', 'control', 'raft', 'wal', 'ca', 'rpc'],
   manager: ['base', 'model', 'store', 'control', 'raft', 'ca', 'rpc', 'replication'],
   api: ['base', 'model', 'store', 'control', 'engine'],
-  sim: ['base', 'model', 'store', 'control', 'rpc', 'engine', 'wal', 'agent', 'manager', 'node', 'replication'],
+  sim: ['base', 'model', 'store', 'control', 'rpc', 'engine', 'wal', 'agent', 'manager', 'api', 'node', 'replication'],
   diagnostics: ['base', 'model', 'os', 'network'],
   node: [
     'base',

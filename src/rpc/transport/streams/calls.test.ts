@@ -37,7 +37,13 @@ test('a refusal arrives as it was thrown, an outage as one; of a bug the caller 
     throw errors[Number(textOf(request))];
   });
   const call = (which: number) => client.call(a, echo, bytesOf(String(which))).catch((error) => error);
-  expect(await call(0)).toEqual(errors[0]);
+  expect(await call(0)).toMatchObject({
+    name: 'RucheError',
+    code: 'container-unknown',
+    kind: 'notFound',
+    retryable: false,
+    message: 'No such container: web',
+  });
   expect(await call(1)).toSatisfy(isRetryable);
   expect((await call(2)).message).toBe('the other node failed at this call: its log says why');
   expect(failures).toEqual([errors[2]]);
