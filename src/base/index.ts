@@ -5,6 +5,7 @@ export { Backoff, type BackoffPolicy, backoffDelay } from './async/backoff.ts';
 export { Semaphore } from './async/semaphore.ts';
 export { sleep } from './async/sleep.ts';
 export { type TimeoutOptions, withTimeout, withTimeoutSignal } from './async/timeout.ts';
+export { alone, type Line } from './channel.ts';
 export { type Cancel, type Clock, type Instant, ManualClock, type Stopwatch } from './clock.ts';
 export {
   AssertionFailed,
@@ -27,5 +28,4 @@ export {
   unreachable,
 } from './errors.ts';
 export { IdMap } from './id-map.ts';
-export { alone, type Line } from './line.ts';
 export { type Random, SeededRandom } from './random.ts';

@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto';
 import type { ConnectionOptions, TLSSocket, TlsOptions } from 'node:tls';
 import type { KeyedCertificate } from './authority.ts';
-import { type CertificateFacts, certificateFacts } from './certificate-facts.ts';
+import { type CertificateFacts, certificateFacts } from './certificate-info.ts';
 import { MANAGER_NAME } from './node-certificate.ts';
 
 /** Both ends are ours. In 1.3 certificates are sealed, and the proof of their keys covers the whole handshake: it can't be replayed. */

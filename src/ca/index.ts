@@ -7,10 +7,9 @@
  */
 export { createRoot, type KeyedCertificate, trustInfo } from './authority.ts';
 export { type BackupFacts, openBackup, sealBackup } from './backup-file.ts';
-export { type CertificateFacts, certificateFacts, validUntil } from './certificate-facts.ts';
-export { type CertificateWish, certificateSeen, certify, listed } from './certify.ts';
+export { type CertificateFacts, certificateFacts, validUntil } from './certificate-info.ts';
+export { ownRoot } from './custom-root.ts';
 export { caError } from './errors.ts';
-export { GuessLimiter } from './guess-limiter.ts';
 export {
   clientOptions,
   type ShownByServer,
@@ -19,6 +18,8 @@ export {
   shownByPeer,
   shownByServer,
 } from './handshake.ts';
+export { type CertificateWish, certificateSeen, certify, listed } from './issue.ts';
+export { GuessLimiter } from './join-limiter.ts';
 export {
   createJoinToken,
   isRootOfToken,
@@ -27,6 +28,16 @@ export {
   rotateJoinTokens,
 } from './join-token.ts';
 export { judgeManager, type ManagerJudgement } from './judge-manager.ts';
+export { type Lock, type NodeKeys, readKeyFile, type StoredIdentity, writeKeyFile } from './key-file.ts';
+export { KeyKeeper, type KeyKeeperOptions, type Resealable } from './key-store.ts';
+export { type Issuer, issueNodeCertificate, type NodeIdentity, signNodeCertificate } from './node-certificate.ts';
+export { type Rate, RateLimit } from './rate-limit.ts';
+export { lockOf } from './relock.ts';
+export { type RenewalFacts, renewalPauseMs, renewalReason, renewalTime } from './renewal.ts';
+export { type ChangeContext, changeRoot } from './root-rotation.ts';
+export { newSigningRequest } from './signing-request.ts';
+export { issuerOf, shownTrust, trustedRoots } from './trust.ts';
+export { changeUnlockKey, createUnlockKey, parseUnlockKey } from './unlock-key.ts';
 export {
   type AcceptedPeer,
   judgePeer,
@@ -36,15 +47,4 @@ export {
   type PeerRefusal,
   type PeerRefusalReason,
   type Register,
-} from './judge-peer.ts';
-export { type Lock, type NodeKeys, readKeyFile, type StoredIdentity, writeKeyFile } from './key-file.ts';
-export { KeyKeeper, type KeyKeeperOptions, type Resealable } from './key-keeper.ts';
-export { type Issuer, issueNodeCertificate, type NodeIdentity, signNodeCertificate } from './node-certificate.ts';
-export { ownRoot } from './own-root.ts';
-export { type Rate, RateLimit } from './rate-limit.ts';
-export { lockOf } from './relock.ts';
-export { type RenewalFacts, renewalPauseMs, renewalReason, renewalTime } from './renewal-time.ts';
-export { type ChangeContext, changeRoot } from './root-change.ts';
-export { newSigningRequest } from './signing-request.ts';
-export { issuerOf, shownTrust, trustedRoots } from './trust.ts';
-export { changeUnlockKey, createUnlockKey, parseUnlockKey } from './unlock-key.ts';
+} from './verify-peer.ts';

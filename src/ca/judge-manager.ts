@@ -1,7 +1,7 @@
 import type { Instant } from '../base/index.ts';
 import type { ClusterId, NodeId } from '../model/index.ts';
 import type { ShownByServer } from './handshake.ts';
-import { timeProblem } from './judge-peer.ts';
+import { timeProblem } from './verify-peer.ts';
 
 export type ManagerJudgement =
   | { readonly isAccepted: true; readonly nodeId: NodeId }

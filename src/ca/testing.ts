@@ -5,7 +5,6 @@ import { connect, createServer } from 'node:tls';
 import type { Instant } from '../base/index.ts';
 import type { Cluster, ClusterId, Node, NodeId, NodeRole } from '../model/index.ts';
 import { createRoot, type KeyedCertificate, trustInfo } from './authority.ts';
-import { listed } from './certify.ts';
 import {
   clientOptions,
   type ShownByServer,
@@ -14,6 +13,7 @@ import {
   shownByPeer,
   shownByServer,
 } from './handshake.ts';
+import { listed } from './issue.ts';
 import { issueNodeCertificate } from './node-certificate.ts';
 import { toPem } from './pem.ts';
 import { trustedRoots } from './trust.ts';

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import { type FlagValues, type ReadyReport, readConfiguration, runDaemon } from '../daemon/index.ts';
-import { aliasOfRuche } from './own-command.ts';
+import { aliasOfRuche } from './executable.ts';
 import { version } from './version.ts';
 
 /** Flags that set a key of the configuration: their values are checked as those of the file are. */

@@ -32,8 +32,8 @@ import {
   statesOf,
 } from '../lab/index.ts';
 import { spawn } from '../os/index.ts';
-import { DEFAULT_LAB, formatLab, labGreeting, Progress } from './lab-text.ts';
-import { aliasOfRuche, ownCommand } from './own-command.ts';
+import { aliasOfRuche, ownCommand } from './executable.ts';
+import { DEFAULT_LAB, formatLab, labGreeting, Progress } from './lab-output.ts';
 
 interface UpFlags {
   readonly lab: string;

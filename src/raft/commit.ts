@@ -1,11 +1,11 @@
 import { isJoint, isVoter } from './configuration.ts';
 import type { MemberId } from './entry.ts';
-import { appendEntry } from './leading.ts';
+import { appendEntry } from './leader.ts';
+import { chooseSuccessor } from './leadership-transfer.ts';
 import { follow, type Leading, type Member, send } from './member.ts';
 import { leaveJoint } from './membership.ts';
 import { quorumIndex } from './quorum.ts';
 import { sendAppends } from './replication.ts';
-import { chooseSuccessor } from './transfer.ts';
 
 /** Commits what a majority holds durably, this member's own disk included where it votes, and does what follows from that. */
 export function advanceCommit(member: Member, leading: Leading): void {

@@ -1,6 +1,6 @@
 import { isMember, isVoter, membersOf } from './configuration.ts';
 import type { MemberId } from './entry.ts';
-import { startLeading } from './leading.ts';
+import { startLeading } from './leader.ts';
 import { canLead, follow, hasLiveLeader, losePatience, type Member, resetPatience, send } from './member.ts';
 import type { PreVoteRequest, PreVoteResponse, VoteRequest, VoteResponse } from './messages.ts';
 import { voteResult } from './quorum.ts';

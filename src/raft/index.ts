@@ -11,6 +11,8 @@
  * Inputs: `step` each message, `tick`, `propose`, `read`, `disconnected`, … many to a turn under load. Always: one leader a term; what is
  * committed stays; a read sees what was committed before it, whatever the clocks do. Any error but a `RucheError` ends the process.
  */
+
+export { soleMember } from './bootstrap.ts';
 export { type Configuration, isMember } from './configuration.ts';
 export type { Effects } from './effects.ts';
 export type { Entry, EntryKind, HardState, MemberId, Persisted, Position, Snapshot } from './entry.ts';
@@ -22,5 +24,4 @@ export { Raft, type RaftOptions } from './raft.ts';
 export type { ReadyRead } from './reads.ts';
 export { DEFAULT_SETTINGS, type Settings } from './settings.ts';
 export type { ChunkRequest } from './snapshots.ts';
-export { soleMember } from './sole-member.ts';
 export type { MemberStatus, Status } from './status.ts';

@@ -1,7 +1,6 @@
 import type { Random } from '../base/index.ts';
 import { isVoter } from './configuration.ts';
 import type { MemberId, Snapshot } from './entry.ts';
-import type { Installation } from './install.ts';
 import type { RaftLog } from './log.ts';
 import type { ChunkMessage, Message } from './messages.ts';
 import type { Persistence } from './persistence.ts';
@@ -9,6 +8,7 @@ import type { Progress } from './progress.ts';
 import { hasQuorum } from './quorum.ts';
 import type { LocalReads, ReadRounds } from './reads.ts';
 import type { Settings } from './settings.ts';
+import type { Installation } from './snapshot-install.ts';
 
 export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader';
 

@@ -1,7 +1,7 @@
 import { type Configuration, encodeConfiguration, isJoint, isMember, isVoter } from './configuration.ts';
 import type { MemberId } from './entry.ts';
 import { raftError } from './errors.ts';
-import { appendEntry, isActive } from './leading.ts';
+import { appendEntry, isActive } from './leader.ts';
 import type { Leading, Member } from './member.ts';
 import { hasQuorum } from './quorum.ts';
 

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../base/index.ts';
+import { soleMember } from './bootstrap.ts';
 import { encodeConfiguration } from './configuration.ts';
 import type { Message } from './messages.ts';
 import { Raft } from './raft.ts';
 import type { Settings } from './settings.ts';
-import { soleMember } from './sole-member.ts';
 
 const nothing = { hardState: undefined, snapshot: undefined, entries: [] };
 

@@ -6,8 +6,8 @@ import type { Effects } from './effects.ts';
 import { askBeforehand } from './election.ts';
 import type { MemberId, Persisted, Position, Snapshot } from './entry.ts';
 import { raftError } from './errors.ts';
-import { storedChunk } from './install.ts';
-import { appendEntry, sendHeartbeats } from './leading.ts';
+import { appendEntry, sendHeartbeats } from './leader.ts';
+import { startTransfer } from './leadership-transfer.ts';
 import { RaftLog } from './log.ts';
 import { isCutOff, type Leading, losePatience, type Member, type Role, send } from './member.ts';
 import { changeMembers, type MemberChange } from './membership.ts';
@@ -16,11 +16,11 @@ import { Persistence } from './persistence.ts';
 import { LocalReads } from './reads.ts';
 import { sendAppends } from './replication.ts';
 import { type Settings, settingsWith } from './settings.ts';
+import { storedChunk } from './snapshot-install.ts';
 import { requestChunks } from './snapshots.ts';
 import { removedAt, type Status, statusOf } from './status.ts';
 import { step } from './step.ts';
 import { tick } from './tick.ts';
-import { startTransfer } from './transfer.ts';
 
 export interface RaftOptions {
   readonly id: MemberId;

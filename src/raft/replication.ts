@@ -1,5 +1,5 @@
 import type { Entry, MemberId } from './entry.ts';
-import { isActive } from './leading.ts';
+import { isActive } from './leader.ts';
 import { type Leading, type Member, send } from './member.ts';
 import type { AppendRejection } from './messages.ts';
 import type { Progress } from './progress.ts';

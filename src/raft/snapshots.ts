@@ -1,5 +1,5 @@
 import type { MemberId, Snapshot } from './entry.ts';
-import { isActive } from './leading.ts';
+import { isActive } from './leader.ts';
 import type { Leading, Member } from './member.ts';
 import type { ChunkResponse } from './messages.ts';
 

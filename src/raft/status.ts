@@ -1,6 +1,6 @@
 import { type Configuration, isMember, membersOf } from './configuration.ts';
 import type { MemberId } from './entry.ts';
-import { isActive } from './leading.ts';
+import { isActive } from './leader.ts';
 import type { Member, Role } from './member.ts';
 
 /** Another member, as the leader sees it. */

@@ -2,7 +2,7 @@ import { unreachable } from '../base/index.ts';
 import { advanceCommit } from './commit.ts';
 import { answerPreVote, answerVote, stand, takePreVote, takeVote } from './election.ts';
 import { hearLeader, takeAppend, takeHeartbeat } from './follower.ts';
-import { takeChunk } from './install.ts';
+import { askSuccessor } from './leadership-transfer.ts';
 import { canLead, follow, hasLiveLeader, hear, type Member, send } from './member.ts';
 import type {
   AppendRejection,
@@ -13,8 +13,8 @@ import type {
   ReadRequest,
 } from './messages.ts';
 import { takeAccepted, takeRejected } from './replication.ts';
+import { takeChunk } from './snapshot-install.ts';
 import { takeChunkResponse } from './snapshots.ts';
-import { askSuccessor } from './transfer.ts';
 
 /** With these a member is led, or asked to have another one lead it. */
 const claims: readonly Message['kind'][] = ['append', 'heartbeat', 'chunk', 'vote', 'elect'];

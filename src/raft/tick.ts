@@ -1,9 +1,9 @@
 import { tickElection } from './election.ts';
-import { isActive, sendHeartbeats } from './leading.ts';
+import { isActive, sendHeartbeats } from './leader.ts';
+import { tickTransfer } from './leadership-transfer.ts';
 import { follow, type Leading, type Member } from './member.ts';
 import { hasQuorum } from './quorum.ts';
 import { tickSnapshots } from './snapshots.ts';
-import { tickTransfer } from './transfer.ts';
 
 /** One tick went by. */
 export function tick(member: Member): void {

@@ -1,5 +1,5 @@
 import { writeNumber } from './frame.ts';
-import type { HardState, LogRecord } from './log-file.ts';
+import type { HardState, LogRecord } from './log.ts';
 
 /** What one write and sync makes durable together. */
 export interface Batch {

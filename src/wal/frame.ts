@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import { assert } from '../base/index.ts';
-import { KEY_ID_BYTES, SEED_BYTES, TAG_BYTES } from './seal.ts';
+import { KEY_ID_BYTES, SEED_BYTES, TAG_BYTES } from './encryption.ts';
 
 /** The format that is written; readers accept this one and, once there are two, the one before. */
 export const FORMAT_VERSION = 1;

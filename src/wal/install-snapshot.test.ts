@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { type RucheError, SeededRandom } from '../base/index.ts';
 import { walError } from './errors.ts';
-import type { SnapshotMark } from './log-file.ts';
+import type { SnapshotMark } from './log.ts';
 import { openLog } from './open.ts';
 import { SimulatedDisk } from './simulated/index.ts';
 

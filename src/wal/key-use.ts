@@ -1,6 +1,6 @@
 import { type Disk, openListed } from './disk.ts';
+import { keyId } from './encryption.ts';
 import { decodeFileHeader, FILE_HEADER_BYTES } from './frame.ts';
-import { keyId } from './seal.ts';
 import { segmentSequence } from './segment.ts';
 import { snapshotIndex } from './snapshot.ts';
 

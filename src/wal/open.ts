@@ -1,6 +1,6 @@
 import type { Stopwatch } from '../base/index.ts';
 import type { Disk } from './disk.ts';
-import type { Recovered, SealedLog } from './log-file.ts';
+import type { Recovered, SealedLog } from './log.ts';
 import { recoverSegments } from './recover.ts';
 import { isSpare, SEGMENT_BYTES } from './segment.ts';
 import { SegmentedLog } from './segmented-log.ts';

@@ -1,6 +1,7 @@
 import type { RucheError } from '../base/index.ts';
 import { decodeBatch } from './batch.ts';
 import type { Disk, DiskFile } from './disk.ts';
+import { findKey, Sealer, TAG_BYTES } from './encryption.ts';
 import { walError } from './errors.ts';
 import {
   decodeFileHeader,
@@ -12,8 +13,7 @@ import {
   frameBytes,
   frameHeaderAt,
 } from './frame.ts';
-import { type HardState, type LogRecord, NO_TERM } from './log-file.ts';
-import { findKey, Sealer, TAG_BYTES } from './seal.ts';
+import { type HardState, type LogRecord, NO_TERM } from './log.ts';
 import { segmentName, segmentSequence } from './segment.ts';
 
 /** What a segment was found to hold. */

@@ -1,6 +1,6 @@
 import type { Disk, DiskFile } from './disk.ts';
+import { keyId, Sealer, TAG_BYTES } from './encryption.ts';
 import { encodeFileHeader, encodeFrame, endOfContent, FILE_HEADER_BYTES, FORMAT_VERSION, frameBytes } from './frame.ts';
-import { keyId, Sealer, TAG_BYTES } from './seal.ts';
 
 /** A segment is replaced by a new one once it holds this much: small enough to drop soon after a snapshot. */
 export const SEGMENT_BYTES = 8 * 1024 * 1024;

@@ -1,13 +1,13 @@
 import { assert, RucheError } from '../base/index.ts';
 import { encodeBatch, recordBytes } from './batch.ts';
 import { DiskFull } from './disk.ts';
+import { SEED_BYTES } from './encryption.ts';
 import { walError } from './errors.ts';
 import { MAX_FRAME_BYTES } from './frame.ts';
 import { olderKeyIsNeeded } from './key-use.ts';
-import { type HardState, type LogRecord, NO_TERM, type SealedLog, type SnapshotMark } from './log-file.ts';
+import { type HardState, type LogRecord, NO_TERM, type SealedLog, type SnapshotMark } from './log.ts';
 import type { OpenOptions } from './open.ts';
 import type { RecoveredLog, SegmentContent } from './recover.ts';
-import { SEED_BYTES } from './seal.ts';
 import { prepareSpare, SEGMENT_BYTES, SegmentWriter, segmentName } from './segment.ts';
 import {
   nameSnapshot,

@@ -1,5 +1,6 @@
 import type { RucheError } from '../base/index.ts';
 import { type Disk, type DiskFile, openListed } from './disk.ts';
+import { findKey, keyId, SEED_BYTES, Sealer, TAG_BYTES } from './encryption.ts';
 import { walError } from './errors.ts';
 import {
   decodeFileHeader,
@@ -11,8 +12,7 @@ import {
   frameBytes,
   frameHeaderAt,
 } from './frame.ts';
-import type { SnapshotMark } from './log-file.ts';
-import { findKey, keyId, SEED_BYTES, Sealer, TAG_BYTES } from './seal.ts';
+import type { SnapshotMark } from './log.ts';
 
 // snapshot file: file header (sequence = index) | frame 1: u64 term, context | frame per chunk | last frame: empty.
 // Written under a name of its own and renamed when durable: a snapshot that has its name is whole, or the disk damaged it.

@@ -77,7 +77,7 @@ export const bugs: readonly Bug[] = [
   },
   {
     name: 'a heartbeat commits more than its receiver is known to have',
-    file: 'leading.ts',
+    file: 'leader.ts',
     right: 'Math.min(match, log.committed)',
     wrong: 'log.committed',
   },

@@ -1,6 +1,6 @@
 import { createPrivateKey } from 'node:crypto';
 import { expect, test } from 'vitest';
-import { ownRoot } from './own-root.ts';
+import { ownRoot } from './custom-root.ts';
 import { DAY, foreignRoot, type RootTraits } from './testing.ts';
 
 const NOW = Date.UTC(2026, 0, 2);

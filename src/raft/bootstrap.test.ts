@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../base/index.ts';
+import { soleMember } from './bootstrap.ts';
 import { decodeConfiguration, encodeConfiguration } from './configuration.ts';
 import type { Persisted } from './entry.ts';
 import { Raft } from './raft.ts';
-import { soleMember } from './sole-member.ts';
 
 /** Opens a log behind which `soleMember` wrote, and lets its disk finish everything. */
 function open(found: Persisted): Raft {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { GuessLimiter } from './guess-limiter.ts';
+import { GuessLimiter } from './join-limiter.ts';
 
 const fail = (limiter: GuessLimiter, address: string, times: number, now = 0) => {
   for (let i = 0; i < times; i++) limiter.noteFailure(address, now);

@@ -1,6 +1,6 @@
 import type { MemberId } from './entry.ts';
 import { raftError } from './errors.ts';
-import { isActive } from './leading.ts';
+import { isActive } from './leader.ts';
 import { type Leading, type Member, send } from './member.ts';
 
 /**

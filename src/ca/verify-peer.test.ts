@@ -1,11 +1,11 @@
 import { beforeAll, describe, expect, test } from 'vitest';
 import type { Cluster, ClusterId, Node, NodeId } from '../model/index.ts';
 import type { KeyedCertificate } from './authority.ts';
-import { certificateFacts } from './certificate-facts.ts';
+import { certificateFacts } from './certificate-info.ts';
 import type { ShownCertificate } from './handshake.ts';
 import { judgeManager } from './judge-manager.ts';
-import { judgePeer, type Occasion } from './judge-peer.ts';
 import { clusterWithRoot, DAY, foreignRoot, HOUR, member } from './testing.ts';
+import { judgePeer, type Occasion } from './verify-peer.ts';
 
 const NOW = Date.UTC(2026, 0, 2);
 

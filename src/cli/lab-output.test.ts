@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Lab } from '../lab/index.ts';
-import { DEFAULT_LAB, formatLab, labGreeting, Progress } from './lab-text.ts';
+import { DEFAULT_LAB, formatLab, labGreeting, Progress } from './lab-output.ts';
 
 const lab: Lab = {
   name: 'demo',

@@ -1,7 +1,7 @@
 import type { Instant } from '../base/index.ts';
 import type { Cluster, Node, NodeId, NodeRole } from '../model/index.ts';
 import { CLOCK_TOLERANCE_MS } from './authority.ts';
-import type { CertificateFacts } from './certificate-facts.ts';
+import type { CertificateFacts } from './certificate-info.ts';
 import type { ShownCertificate } from './handshake.ts';
 
 /** What is asked of the store: its view has it. */

@@ -3,7 +3,7 @@ import { SeededRandom } from '../base/index.ts';
 import { openLog } from '../wal/index.ts';
 import { SimulatedDisk, type SimulatedFaults } from '../wal/simulated/index.ts';
 import type { NodeKeys } from './key-file.ts';
-import { KeyKeeper } from './key-keeper.ts';
+import { KeyKeeper } from './key-store.ts';
 import { createUnlockKey } from './unlock-key.ts';
 
 /** What the key file holds, as `writeKeyFile` replaces it: whole, or not at all. */

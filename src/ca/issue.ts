@@ -1,7 +1,7 @@
 import { assert, type Instant } from '../base/index.ts';
 import { type Cluster, certificateExpiryMs, type Node, type NodeCertificate } from '../model/index.ts';
 import { CLOCK_TOLERANCE_MS } from './authority.ts';
-import { type CertificateFacts, certificateFacts } from './certificate-facts.ts';
+import { type CertificateFacts, certificateFacts } from './certificate-info.ts';
 import { signNodeCertificate } from './node-certificate.ts';
 import { issuerOf } from './trust.ts';
 

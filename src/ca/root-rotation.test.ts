@@ -4,15 +4,15 @@ import { rootRotationLoop } from '../control/root-rotation/index.ts';
 import type { Cluster, Node, NodeId, NodeRole } from '../model/index.ts';
 import { type Change, Store } from '../store/index.ts';
 import { trustInfo } from './authority.ts';
-import { certificateFacts } from './certificate-facts.ts';
-import { certify } from './certify.ts';
+import { certificateFacts } from './certificate-info.ts';
+import { certify } from './issue.ts';
 import { roleOfToken } from './join-token.ts';
 import { judgeManager } from './judge-manager.ts';
-import { judgePeer } from './judge-peer.ts';
-import { changeRoot } from './root-change.ts';
+import { changeRoot } from './root-rotation.ts';
 import { newSigningRequest } from './signing-request.ts';
 import { clusterWithRoot, DAY, foreignRoot, type Member, meet, member } from './testing.ts';
 import { shownTrust, trustedRoots } from './trust.ts';
+import { judgePeer } from './verify-peer.ts';
 
 /** Handshakes go by the machine's clock. */
 const now = Date.now();

@@ -2,9 +2,9 @@ import { X509Certificate } from 'node:crypto';
 import type { Instant, Random } from '../base/index.ts';
 import type { Cluster, SwarmSpec } from '../model/index.ts';
 import { createRoot, crossSign, type KeyedCertificate, trustInfo } from './authority.ts';
+import { ownRoot } from './custom-root.ts';
 import { caError } from './errors.ts';
 import { createJoinToken } from './join-token.ts';
-import { ownRoot } from './own-root.ts';
 import { loadX509 } from './x509.ts';
 
 export interface ChangeContext {

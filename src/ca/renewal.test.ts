@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../base/index.ts';
-import { type RenewalFacts, renewalPauseMs, renewalReason, renewalTime } from './renewal-time.ts';
+import { type RenewalFacts, renewalPauseMs, renewalReason, renewalTime } from './renewal.ts';
 
 const certificate = { validFrom: 1_000, validUntil: 11_000 };
 

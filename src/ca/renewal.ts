@@ -1,6 +1,6 @@
 import type { Instant, Random } from '../base/index.ts';
 import type { NodeRole } from '../model/index.ts';
-import type { CertificateFacts } from './certificate-facts.ts';
+import type { CertificateFacts } from './certificate-info.ts';
 
 /** Part of a certificate's life after which it is renewed: a random one between the two, as in Swarm, so that nodes do not come all at once. */
 const EARLIEST = 0.5;
