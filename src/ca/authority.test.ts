@@ -1,11 +1,12 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { rootCertificates } from 'node:tls';
 import { describe, expect, test } from 'vitest';
 import type { ClusterId, NodeId } from '../model/index.ts';
-import { createRoot, crossSign, trustInfo } from './authority.ts';
+import { createRoot, crossSign, subjectOf, trustInfo } from './authority.ts';
 import { issueNodeCertificate, signNodeCertificate } from './node-certificate.ts';
-import { toPem } from './pem.ts';
 import { newSigningRequest } from './signing-request.ts';
 import { DAY, foreignRoot, HOUR } from './testing.ts';
+import { loadX509, toPem } from './x509.ts';
 
 const NOW = Date.UTC(2026, 0, 2);
 const identity = { nodeId: 'n'.repeat(25) as NodeId, clusterId: 'c'.repeat(25) as ClusterId, role: 'manager' } as const;
@@ -88,3 +89,14 @@ function tampered(request: string): string {
   der[der.length - 1] = (der.at(-1) ?? 0) ^ 1;
   return toPem('CERTIFICATE REQUEST', der);
 }
+
+test('subject and key are those that the library finds, in our root and in those of others', async () => {
+  const x509 = await loadX509();
+  for (const certificate of [(await createRoot(Date.UTC(2026, 0))).certificate, ...rootCertificates.slice(0, 30)]) {
+    const { subjectName, publicKey } = new x509.X509Certificate(certificate);
+    expect(subjectOf(certificate)).toEqual({
+      subject: Buffer.from(subjectName.toArrayBuffer()),
+      publicKey: Buffer.from(publicKey.rawData),
+    });
+  }
+});

@@ -3,8 +3,7 @@ import type { Instant, RucheError } from '../base/index.ts';
 import { modelError, type SwarmSpec } from '../model/index.ts';
 import type { KeyedCertificate } from './authority.ts';
 import { caError } from './errors.ts';
-import { certificatesIn } from './pem.ts';
-import { curveOf, loadX509 } from './x509.ts';
+import { certificatesIn, curveOf, loadX509 } from './x509.ts';
 
 /** As in Swarm: a root that ends sooner would have to be replaced at once. */
 const MIN_ROOT_VALIDITY_MS = 365 * 24 * 3_600_000;

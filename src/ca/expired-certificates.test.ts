@@ -3,10 +3,9 @@ import { SeededRandom } from '../base/index.ts';
 import type { Node, NodeId } from '../model/index.ts';
 import { certificateSeen, certify } from './issue.ts';
 import { createJoinToken, isRootOfToken } from './join-token.ts';
-import { judgeManager } from './judge-manager.ts';
 import { newSigningRequest } from './signing-request.ts';
 import { clusterWithRoot, DAY, type Member, meet, member } from './testing.ts';
-import { judgePeer, type Occasion } from './verify-peer.ts';
+import { judgeManager, judgePeer, type Occasion } from './verify-peer.ts';
 
 /** Handshakes go by the machine's clock. */
 const now = Date.now();

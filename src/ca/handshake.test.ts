@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { judgeManager } from './judge-manager.ts';
 import { clusterWithRoot, DAY, HOUR, type Member, meet, member } from './testing.ts';
-import { judgePeer } from './verify-peer.ts';
+import { judgeManager, judgePeer } from './verify-peer.ts';
 
 /** Handshakes go by the machine's clock. */
 const now = Date.now();

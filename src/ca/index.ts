@@ -27,12 +27,10 @@ export {
   roleOfToken,
   rotateJoinTokens,
 } from './join-token.ts';
-export { judgeManager, type ManagerJudgement } from './judge-manager.ts';
 export { type Lock, type NodeKeys, readKeyFile, type StoredIdentity, writeKeyFile } from './key-file.ts';
-export { KeyKeeper, type KeyKeeperOptions, type Resealable } from './key-store.ts';
+export { KeyKeeper, type KeyKeeperOptions, lockOf, type Resealable } from './key-store.ts';
 export { type Issuer, issueNodeCertificate, type NodeIdentity, signNodeCertificate } from './node-certificate.ts';
 export { type Rate, RateLimit } from './rate-limit.ts';
-export { lockOf } from './relock.ts';
 export { type RenewalFacts, renewalPauseMs, renewalReason, renewalTime } from './renewal.ts';
 export { type ChangeContext, changeRoot } from './root-rotation.ts';
 export { newSigningRequest } from './signing-request.ts';
@@ -40,7 +38,9 @@ export { issuerOf, shownTrust, trustedRoots } from './trust.ts';
 export { changeUnlockKey, createUnlockKey, parseUnlockKey } from './unlock-key.ts';
 export {
   type AcceptedPeer,
+  judgeManager,
   judgePeer,
+  type ManagerJudgement,
   mayBeNews,
   type Occasion,
   type PeerJudgement,

@@ -3,9 +3,8 @@ import type { PublicKey } from '@peculiar/x509';
 import type { Instant } from '../base/index.ts';
 import type { ClusterId, NodeId, NodeRole } from '../model/index.ts';
 import { CLOCK_TOLERANCE_MS, type KeyedCertificate } from './authority.ts';
-import { toPem } from './pem.ts';
 import { newSigningRequest, readSigningRequest } from './signing-request.ts';
-import { loadX509, newSerialNumber, signingKey } from './x509.ts';
+import { loadX509, newSerialNumber, signingKey, toPem } from './x509.ts';
 
 /** The name that a certificate gives the servers of managers; agents look for it. */
 export const MANAGER_NAME = 'swarm-manager';

@@ -7,12 +7,11 @@ import { trustInfo } from './authority.ts';
 import { certificateFacts } from './certificate-info.ts';
 import { certify } from './issue.ts';
 import { roleOfToken } from './join-token.ts';
-import { judgeManager } from './judge-manager.ts';
 import { changeRoot } from './root-rotation.ts';
 import { newSigningRequest } from './signing-request.ts';
 import { clusterWithRoot, DAY, foreignRoot, type Member, meet, member } from './testing.ts';
 import { shownTrust, trustedRoots } from './trust.ts';
-import { judgePeer } from './verify-peer.ts';
+import { judgeManager, judgePeer } from './verify-peer.ts';
 
 /** Handshakes go by the machine's clock. */
 const now = Date.now();

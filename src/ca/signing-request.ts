@@ -2,8 +2,7 @@ import { webcrypto } from 'node:crypto';
 import type { PublicKey } from '@peculiar/x509';
 import type { RucheError } from '../base/index.ts';
 import { caError } from './errors.ts';
-import { toPem } from './pem.ts';
-import { CURVE, loadX509, SIGNATURE } from './x509.ts';
+import { CURVE, loadX509, SIGNATURE, toPem } from './x509.ts';
 
 /** A request for a P-256 key takes 400 bytes. */
 const MAX_REQUEST_CHARACTERS = 4_096;

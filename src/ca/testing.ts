@@ -15,9 +15,8 @@ import {
 } from './handshake.ts';
 import { listed } from './issue.ts';
 import { issueNodeCertificate } from './node-certificate.ts';
-import { toPem } from './pem.ts';
 import { trustedRoots } from './trust.ts';
-import { loadX509 } from './x509.ts';
+import { loadX509, toPem } from './x509.ts';
 
 /** For tests: roots as users bring them, and clusters and nodes with their certificates. */
 

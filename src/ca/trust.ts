@@ -3,7 +3,7 @@ import { assert } from '../base/index.ts';
 import type { Cluster } from '../model/index.ts';
 import { trustInfo } from './authority.ts';
 import type { Issuer } from './node-certificate.ts';
-import { certificatesIn } from './pem.ts';
+import { certificatesIn } from './x509.ts';
 
 type Roots = Pick<Cluster, 'Internal'>;
 

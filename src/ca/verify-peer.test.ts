@@ -3,9 +3,8 @@ import type { Cluster, ClusterId, Node, NodeId } from '../model/index.ts';
 import type { KeyedCertificate } from './authority.ts';
 import { certificateFacts } from './certificate-info.ts';
 import type { ShownCertificate } from './handshake.ts';
-import { judgeManager } from './judge-manager.ts';
 import { clusterWithRoot, DAY, foreignRoot, HOUR, member } from './testing.ts';
-import { judgePeer, type Occasion } from './verify-peer.ts';
+import { judgeManager, judgePeer, type Occasion } from './verify-peer.ts';
 
 const NOW = Date.UTC(2026, 0, 2);
 

@@ -1,8 +1,8 @@
 import type { Instant } from '../base/index.ts';
-import type { Cluster, Node, NodeId, NodeRole } from '../model/index.ts';
+import type { Cluster, ClusterId, Node, NodeId, NodeRole } from '../model/index.ts';
 import { CLOCK_TOLERANCE_MS } from './authority.ts';
 import type { CertificateFacts } from './certificate-info.ts';
-import type { ShownCertificate } from './handshake.ts';
+import type { ShownByServer, ShownCertificate } from './handshake.ts';
 
 /** What is asked of the store: its view has it. */
 export interface Register {
@@ -129,4 +129,33 @@ export function timeProblem(
 /** To the second, in UTC. */
 function timeText(at: Instant): string {
   return `${new Date(at).toISOString().slice(0, 19)}Z`;
+}
+
+export type ManagerJudgement =
+  | { readonly isAccepted: true; readonly nodeId: NodeId }
+  | {
+      readonly isAccepted: false;
+      readonly why: 'untrusted' | 'other-cluster' | 'expired' | 'not-yet-valid';
+      readonly text: string;
+    };
+
+/**
+ * Whether a node without a store of its own may talk to this server as to a manager of its cluster; `clusterId` is unknown to one that
+ * joins. Where the clocks disagree by too much it tells both times.
+ */
+export function judgeManager(shown: ShownByServer, clusterId: ClusterId | undefined, now: Instant): ManagerJudgement {
+  const { facts, isTrusted, problem } = shown;
+  if (!isTrusted || facts === undefined || facts.role !== 'manager') {
+    const time = facts && timeProblem(facts, now);
+    if (time !== undefined) return { isAccepted: false, ...time };
+    return {
+      isAccepted: false,
+      why: 'untrusted',
+      text: `no root that this node trusts certifies it as a manager (${problem ?? 'another role'})`,
+    };
+  }
+  if (clusterId !== undefined && facts.clusterId !== clusterId) {
+    return { isAccepted: false, why: 'other-cluster', text: `it is a manager of the cluster ${facts.clusterId}` };
+  }
+  return { isAccepted: true, nodeId: facts.nodeId };
 }

@@ -2,11 +2,10 @@ import { Command } from 'commander';
 import { messageOf } from '../base/index.ts';
 import { registerBackup } from './backup.ts';
 import { registerDaemon } from './daemon.ts';
-import { registerDoctor } from './doctor.ts';
+import { registerDoctor, registerNetwork } from './doctor.ts';
 import { registerExplain } from './explain.ts';
 import { registerImage } from './image.ts';
 import { registerLab } from './lab.ts';
-import { registerNetwork } from './network.ts';
 import { version } from './version.ts';
 
 const program = new Command('ruche')

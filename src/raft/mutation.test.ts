@@ -2,11 +2,9 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { stop } from 'esbuild';
 import { afterAll, expect, test } from 'vitest';
-import { brokenCore } from './testing/broken-core.ts';
-import { bugs } from './testing/bugs.ts';
+import { brokenCore, bugs } from './testing/bugs.ts';
 import { Chaos } from './testing/chaos.ts';
-import { scenarioFiles } from './testing/scenario-files.ts';
-import { play } from './testing/script.ts';
+import { play, scenarioFiles } from './testing/script.ts';
 import type { RaftMaker } from './testing/simulated-member.ts';
 
 const CHAOS_SEEDS = 100;

@@ -1,6 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { InFlight } from './in-flight.ts';
-import { Progress } from './progress.ts';
+import { InFlight, Progress } from './progress.ts';
 import { DEFAULT_SETTINGS } from './settings.ts';
 
 const snapshot = { index: 50, term: 1, configuration: { voters: ['a'], learners: [], outgoingVoters: [] } };

@@ -1,7 +1,5 @@
 import { assert, type Random } from '../base/index.ts';
-import { advanceCommit } from './commit.ts';
-import { dropEntries, snapshotAt } from './compaction.ts';
-import { applied, deliver } from './deliver.ts';
+import { advanceCommit, applied, deliver } from './commit.ts';
 import type { Effects } from './effects.ts';
 import { askBeforehand } from './election.ts';
 import type { MemberId, Persisted, Position, Snapshot } from './entry.ts';
@@ -17,10 +15,9 @@ import { LocalReads } from './reads.ts';
 import { sendAppends } from './replication.ts';
 import { type Settings, settingsWith } from './settings.ts';
 import { storedChunk } from './snapshot-install.ts';
-import { requestChunks } from './snapshots.ts';
+import { dropEntries, requestChunks, snapshotAt } from './snapshots.ts';
 import { removedAt, type Status, statusOf } from './status.ts';
-import { step } from './step.ts';
-import { tick } from './tick.ts';
+import { step, tick } from './step.ts';
 
 export interface RaftOptions {
   readonly id: MemberId;

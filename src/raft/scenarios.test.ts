@@ -1,8 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { scenarioFiles } from './testing/scenario-files.ts';
-import { play } from './testing/script.ts';
+import { play, scenarioFiles } from './testing/script.ts';
 
 /** `npx vitest run src/raft/scenarios -u` writes down what happens now: read the difference. */
 test.each(scenarioFiles())('%s goes as it is written', async (file) => {

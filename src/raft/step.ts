@@ -1,9 +1,10 @@
 import { unreachable } from '../base/index.ts';
 import { advanceCommit } from './commit.ts';
-import { answerPreVote, answerVote, stand, takePreVote, takeVote } from './election.ts';
+import { answerPreVote, answerVote, stand, takePreVote, takeVote, tickElection } from './election.ts';
 import { hearLeader, takeAppend, takeHeartbeat } from './follower.ts';
-import { askSuccessor } from './leadership-transfer.ts';
-import { canLead, follow, hasLiveLeader, hear, type Member, send } from './member.ts';
+import { isActive, sendHeartbeats } from './leader.ts';
+import { askSuccessor, tickTransfer } from './leadership-transfer.ts';
+import { canLead, follow, hasLiveLeader, hear, type Leading, type Member, send } from './member.ts';
 import type {
   AppendRejection,
   AppendResponse,
@@ -12,9 +13,10 @@ import type {
   Message,
   ReadRequest,
 } from './messages.ts';
+import { hasQuorum } from './quorum.ts';
 import { takeAccepted, takeRejected } from './replication.ts';
 import { takeChunk } from './snapshot-install.ts';
-import { takeChunkResponse } from './snapshots.ts';
+import { takeChunkResponse, tickSnapshots } from './snapshots.ts';
 
 /** With these a member is led, or asked to have another one lead it. */
 const claims: readonly Message['kind'][] = ['append', 'heartbeat', 'chunk', 'vote', 'elect'];
@@ -121,4 +123,27 @@ function stepLeader(member: Member, message: ToLeader): void {
     default:
       unreachable(message);
   }
+}
+
+/** One tick went by. */
+export function tick(member: Member): void {
+  member.reads.tick();
+  if (member.leading === undefined) tickElection(member);
+  else tickLeading(member, member.leading);
+}
+
+function tickLeading(member: Member, leading: Leading): void {
+  for (const progress of leading.progress.values()) {
+    progress.quietTicks++;
+    if (progress.match < member.log.committed) progress.stalledTicks++;
+  }
+  if (!hasQuorum(member.log.configuration, (id) => isActive(member, leading, id))) {
+    // Some followers may still hear this leader, and as long as they do they elect no other, who could reach a majority.
+    follow(member, member.term, undefined);
+    member.cutOffTicks = member.settings.electionTicks;
+    return;
+  }
+  tickTransfer(member, leading);
+  tickSnapshots(member, leading);
+  if (--leading.heartbeatInTicks <= 0) sendHeartbeats(member, leading);
 }

@@ -8,7 +8,7 @@
 export { type Disk, type DiskFile, DiskFull, type OpenFileOptions, type SyncPoint } from './disk.ts';
 export { DATA_KEY_BYTES } from './encryption.ts';
 export { walError } from './errors.ts';
-export { holdsEntries } from './key-use.ts';
 export type { HardState, LogRecord, Recovered, SealedLog, SnapshotMark, WriteAheadLog } from './log.ts';
 export { openNodeDisk } from './node-disk.ts';
 export { type OpenOptions, openLog } from './open.ts';
+export { holdsEntries } from './segmented-log.ts';

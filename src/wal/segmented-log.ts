@@ -1,14 +1,13 @@
 import { assert, RucheError } from '../base/index.ts';
 import { encodeBatch, recordBytes } from './batch.ts';
-import { DiskFull } from './disk.ts';
-import { SEED_BYTES } from './encryption.ts';
+import { type Disk, DiskFull, openListed } from './disk.ts';
+import { keyId, SEED_BYTES } from './encryption.ts';
 import { walError } from './errors.ts';
-import { MAX_FRAME_BYTES } from './frame.ts';
-import { olderKeyIsNeeded } from './key-use.ts';
+import { decodeFileHeader, FILE_HEADER_BYTES, MAX_FRAME_BYTES } from './frame.ts';
 import { type HardState, type LogRecord, NO_TERM, type SealedLog, type SnapshotMark } from './log.ts';
 import type { OpenOptions } from './open.ts';
 import type { RecoveredLog, SegmentContent } from './recover.ts';
-import { prepareSpare, SEGMENT_BYTES, SegmentWriter, segmentName } from './segment.ts';
+import { prepareSpare, SEGMENT_BYTES, SegmentWriter, segmentName, segmentSequence } from './segment.ts';
 import {
   nameSnapshot,
   readSnapshotFile,
@@ -281,4 +280,29 @@ export class SegmentedLog implements SealedLog {
     await this.#current?.close();
     this.#current = undefined;
   }
+}
+
+/** Whether a file of the log is sealed with another key than this one, or might be after a crash. Reads the head of each. */
+async function olderKeyIsNeeded(disk: Disk, dataKey: Uint8Array): Promise<boolean> {
+  const id = keyId(dataKey);
+  for (const name of await disk.list()) {
+    if (!holdsEntries(name)) continue;
+    const file = await openListed(disk, name);
+    if (file === undefined) continue;
+    try {
+      const head = await file.read(0, FILE_HEADER_BYTES);
+      const header = decodeFileHeader('RUCHELOG', head) ?? decodeFileHeader('RUCHESNP', head);
+      if (header === undefined || !Buffer.from(header.keyId).equals(id)) return true;
+    } finally {
+      await file.close();
+    }
+  }
+  // A removal that is not durable yet is undone by a crash, and the next start reads what is there again.
+  await disk.syncDirectory('removed-names');
+  return false;
+}
+
+/** Whether a file of this name in a log's directory is a segment or a snapshot. */
+export function holdsEntries(name: string): boolean {
+  return segmentSequence(name) !== undefined || snapshotIndex(name) !== undefined;
 }

@@ -1,3 +1,9 @@
+import { readFile } from 'node:fs/promises';
+import { basename, join } from 'node:path';
+import { build } from 'esbuild';
+import { assert } from '../../base/index.ts';
+import type { RaftMaker } from './simulated-member.ts';
+
 /** A bug that somebody could write: in one file of the core, one text in place of another. */
 export interface Bug {
   readonly name: string;
@@ -131,7 +137,7 @@ export const bugs: readonly Bug[] = [
   },
   {
     name: 'a snapshot is taken of what the disk does not have',
-    file: 'compaction.ts',
+    file: 'snapshots.ts',
     right: 'if (index > persistence.durableIndex) return undefined;',
     wrong: '',
   },
@@ -154,3 +160,32 @@ export const bugs: readonly Bug[] = [
     wrong: '',
   },
 ];
+
+const folder = join(import.meta.dirname, '..');
+
+/** Builds the core with a bug in it. Throws where the text that the bug replaces is not there exactly once. */
+export async function brokenCore({ file, right, wrong }: Bug): Promise<RaftMaker> {
+  const path = join(folder, file);
+  const source = await readFile(path, 'utf8');
+  assert(source.split(right).length === 2, 'a bug has one place in the sources', { file, right });
+  const built = await build({
+    entryPoints: [join(folder, 'raft.ts')],
+    bundle: true,
+    write: false,
+    format: 'esm',
+    plugins: [
+      {
+        name: 'bug',
+        setup: ({ onLoad }) => {
+          onLoad({ filter: new RegExp(`/raft/${basename(file)}$`) }, () => ({
+            contents: source.replace(right, () => wrong),
+            loader: 'ts',
+          }));
+        },
+      },
+    ],
+  });
+  const code = built.outputFiles[0]?.text ?? '';
+  const broken: { readonly Raft: RaftMaker } = await import(`data:text/javascript,${encodeURIComponent(code)}`);
+  return broken.Raft;
+}

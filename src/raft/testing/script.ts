@@ -1,9 +1,10 @@
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { assert, type Random, SeededRandom } from '../../base/index.ts';
 import type { MemberId } from '../entry.ts';
 import type { MemberChange } from '../membership.ts';
 import type { Message } from '../messages.ts';
 import { Cluster } from './cluster.ts';
-import { messageText } from './message-text.ts';
 import type { RaftMaker } from './simulated-member.ts';
 
 /**
@@ -204,4 +205,38 @@ function changeOf(word: string): MemberChange {
   const [member = '', part] = word.split('=');
   assert(part === 'voter' || part === 'learner' || part === 'none', 'a change names a part', { word });
   return { member, part };
+}
+
+/** A message as a transcript shows it: what it is about, without terms. */
+function messageText(message: Message): string {
+  return `${message.from}→${message.to} ${contentOf(message)}`;
+}
+
+function contentOf(message: Message): string {
+  switch (message.kind) {
+    case 'append': {
+      const { previousIndex, previousTerm, entries, commit } = message;
+      return `append ${entries.length} after ${previousIndex}/${previousTerm}, commit ${commit}`;
+    }
+    case 'append-response':
+      return `has ${message.match}`;
+    case 'append-rejection':
+      return `lacks ${message.previousIndex}, has ${message.hintIndex}/${message.hintTerm}`;
+    case 'chunk':
+      return `chunk ${message.number} of snapshot ${message.snapshot.index}${message.isLast ? ', the last' : ''}`;
+    case 'chunk-response':
+      return `wants chunk ${message.next}`;
+    case 'pre-vote-response':
+    case 'vote-response':
+      return `${message.kind === 'vote-response' ? 'vote' : 'pre-vote'}: ${message.isGranted ? 'yes' : 'no'}`;
+    case 'read-response':
+      return `read at ${message.index}`;
+    default:
+      return message.kind;
+  }
+}
+
+/** Names of the files in scenarios/. */
+export function scenarioFiles(): readonly string[] {
+  return readdirSync(join(import.meta.dirname, '../scenarios')).sort();
 }
