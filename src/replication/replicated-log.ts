@@ -41,6 +41,32 @@ export interface Leadership {
   readonly leader?: string;
 }
 
+/** Stores the current leadership and notifies listeners of changes. */
+export class LeadershipNotifier {
+  #current: Leadership;
+  readonly #listeners = new Set<(leadership: Leadership) => void>();
+
+  constructor(initial: Leadership) {
+    this.#current = initial;
+  }
+
+  get current(): Leadership {
+    return this.#current;
+  }
+
+  subscribe(listener: (leadership: Leadership) => void): Cancel {
+    // The wrapper keeps two subscriptions of the same function independent.
+    const subscription = (leadership: Leadership) => listener(leadership);
+    this.#listeners.add(subscription);
+    return () => void this.#listeners.delete(subscription);
+  }
+
+  publish(leadership: Leadership): void {
+    this.#current = leadership;
+    for (const listener of this.#listeners) listener(leadership);
+  }
+}
+
 /**
  * The replicated log. Outcomes of `propose`: resolved = committed and applied here; `RucheError`/a retryable `RucheError` = not in the log;
  * `outcome-unknown` = it may still commit, the caller must not repeat it.

@@ -1,5 +1,8 @@
 import { messageOf, RucheError } from '../base/index.ts';
-import type { SnapshotMark, WriteAheadLog } from '../wal/index.ts';
+import type { Entry } from '../raft/index.ts';
+import type { WriteAheadLog } from '../wal/index.ts';
+import type { RaftRunner } from './driver/raft-runner.ts';
+import { markOf } from './driver/records.ts';
 import type { StateMachine } from './replicated-log.ts';
 import type { ManagerLog } from './runtime.ts';
 
@@ -9,12 +12,6 @@ export const SNAPSHOT_BYTES = 64 * 1024 * 1024;
 /** After a snapshot that found no room: entries, as a share of the interval, until the next try. */
 const RETRY_SHARE = 10;
 
-/** Entries that the newest snapshot does not hold yet. */
-export interface Backlog {
-  readonly entries: number;
-  readonly bytes: number;
-}
-
 /** What the daemon has to do with snapshots besides. */
 export interface SnapshotWishes {
   /** Whether one is to be made with the next entry, however little it adds: files before it are in the way. */
@@ -23,41 +20,46 @@ export interface SnapshotWishes {
   readonly onSnapshot?: () => void;
 }
 
-export interface SnapshotKeeperOptions extends SnapshotWishes {
+/** When to take snapshots and what to retain. The functions return the cluster's current settings. */
+export interface SnapshotPolicy extends SnapshotWishes {
+  /** The number of entries between two snapshots. */
+  readonly snapshotInterval: () => number;
+  /** The number of entries to retain before a snapshot, so that slow followers can catch up without it. */
+  readonly entriesForSlowFollowers: () => number;
+  /** The number of older snapshots to retain. */
+  readonly oldSnapshots?: () => number;
+  /** The total size of entries that triggers a snapshot before the interval does. Defaults to `SNAPSHOT_BYTES`. */
+  readonly snapshotBytes?: number;
+}
+
+export interface SnapshotterOptions extends SnapshotPolicy {
   readonly wal: WriteAheadLog;
   readonly machine: StateMachine;
-  /** Entries between two snapshots, as the cluster's settings say now. */
-  readonly snapshotInterval: () => number;
-  /** How many stay beside the newest, unless files before it are in the way. */
-  readonly oldSnapshots?: () => number;
-  /** Bytes of entries after which a snapshot is made sooner; `SNAPSHOT_BYTES` unless a test wants fewer. */
-  readonly snapshotBytes?: number;
+  readonly runner: RaftRunner;
   readonly log: ManagerLog;
-  /** What is to be kept beside the state; nothing when it is too early for a snapshot. */
-  readonly describe?: (mark: SnapshotMark) => SnapshotMark | undefined;
-  readonly onWritten?: (mark: SnapshotMark) => void;
 }
 
 /** Makes snapshots when enough was applied since the last one; never two at once, and never in the way of appends. */
-export class SnapshotKeeper {
-  readonly #options: SnapshotKeeperOptions;
-  readonly #fail: (error: Error) => void;
+export class Snapshotter {
+  readonly #options: SnapshotterOptions;
   #entries: number;
   #bytes: number;
   #writing: Promise<void> | undefined;
   /** The last one found no room: the next waits for more entries. */
   #hasNoRoom = false;
 
-  constructor(options: SnapshotKeeperOptions, { entries, bytes }: Backlog, fail: (error: Error) => void) {
+  /** @param backlog The recovered entries that follow the newest snapshot. */
+  constructor(options: SnapshotterOptions, backlog: readonly Entry[]) {
     this.#options = options;
-    this.#fail = fail;
-    this.#entries = entries;
-    this.#bytes = bytes;
+    this.#entries = backlog.length;
+    this.#bytes = backlog.reduce((sum, { bytes }) => sum + bytes.length, 0);
   }
 
-  noteApplied(records: ReadonlyArray<{ readonly bytes: Uint8Array }>): void {
-    this.#entries += records.length;
-    for (const record of records) this.#bytes += record.bytes.length;
+  onApplied(entries: readonly Entry[]): void {
+    const commands = entries.filter(({ kind }) => kind === 'command');
+    if (commands.length === 0) return;
+    this.#entries += commands.length;
+    for (const { bytes } of commands) this.#bytes += bytes.length;
     const { snapshotInterval, snapshotBytes = SNAPSHOT_BYTES, isSnapshotWanted } = this.#options;
     if (this.#writing !== undefined) return;
     const isWanted = !this.#hasNoRoom && isSnapshotWanted?.() === true;
@@ -75,19 +77,24 @@ export class SnapshotKeeper {
   }
 
   async #write(): Promise<void> {
-    const { machine, wal, log, snapshotInterval, describe, onWritten, onSnapshot } = this.#options;
+    const { machine, wal, runner, log, snapshotInterval, entriesForSlowFollowers, onSnapshot } = this.#options;
     const { mark, chunks } = await machine.snapshot();
     try {
-      const described = describe === undefined ? mark : describe(mark);
-      if (described === undefined) {
+      const snapshot = runner.state.snapshotAt(mark.index);
+      if (snapshot === undefined) {
         await chunks[Symbol.asyncIterator]().return?.();
         this.#entries += snapshotInterval();
         return;
       }
       const { isSnapshotWanted, oldSnapshots } = this.#options;
-      await wal.writeSnapshot(described, chunks, mark.index, isSnapshotWanted?.() === true ? 0 : oldSnapshots?.());
+      await wal.writeSnapshot(
+        markOf(snapshot),
+        chunks,
+        mark.index,
+        isSnapshotWanted?.() === true ? 0 : oldSnapshots?.(),
+      );
       log.info({ index: mark.index }, 'snapshot written');
-      onWritten?.(mark);
+      runner.notify((raft) => raft.snapshotStored(snapshot, entriesForSlowFollowers()));
       this.#hasNoRoom = false;
       onSnapshot?.();
     } catch (error) {
@@ -97,7 +104,7 @@ export class SnapshotKeeper {
         this.#hasNoRoom = true;
         this.#entries += Math.ceil(snapshotInterval() * (1 - 1 / RETRY_SHARE));
       } else {
-        this.#fail(error instanceof Error ? error : new Error(String(error)));
+        runner.fail(error);
       }
     }
   }

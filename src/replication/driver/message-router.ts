@@ -1,8 +1,7 @@
-import { messageOf, RucheError } from '../../base/index.ts';
-import type { MemberId, Message, Position } from '../../raft/index.ts';
+import { messageOf } from '../../base/index.ts';
+import type { MemberId, Message } from '../../raft/index.ts';
 import type { ManagerLog } from '../runtime.ts';
 import { decodeMessage, encodeMessage, type HeardMessage, type MemberMessage } from './message-codec.ts';
-import type { Proposals } from './proposals.ts';
 import type { MemberTransport } from './transport.ts';
 
 /**
@@ -16,39 +15,28 @@ export interface EpochFence {
   readonly onLaterEpoch?: (from: MemberId) => void;
 }
 
-export interface MailOptions extends EpochFence {
+/** The messages with which a follower forwards a proposal and the leader responds. */
+export type ProposalMessage = Exclude<MemberMessage, Message>;
+
+export interface MessageRouterOptions extends EpochFence {
   readonly id: MemberId;
   readonly transport: MemberTransport;
   readonly log: ManagerLog;
-  /** Another number in each run of this process. */
-  readonly life: number;
-  readonly step: (message: Message) => void;
-  /** Writes another member's command behind this leader's log; throws where this member does not lead, or the other one is none any more. */
-  readonly propose: (command: Uint8Array, from: MemberId) => Position;
-  readonly proposals: Proposals;
-  /** Index up to which entries are applied here. */
-  readonly applied: () => number;
+  readonly onRaftMessage: (message: Message) => void;
+  readonly onProposalMessage: (from: MemberId, message: ProposalMessage) => void;
 }
 
-type Forwarded = Extract<MemberMessage, { kind: 'propose' }>;
+/** Encodes outgoing messages. Decodes incoming messages, drops those of other epochs, and routes the rest by kind. */
+export class MessageRouter {
+  readonly #options: MessageRouterOptions;
 
-/** What this member says to the others, and what comes of what they say. */
-export class Mail {
-  readonly #options: MailOptions;
-  /** The last proposal of each other member: one that comes twice is placed once. */
-  readonly #last = new Map<MemberId, Pick<Forwarded, 'life' | 'ticket'>>();
-
-  constructor(options: MailOptions) {
+  constructor(options: MessageRouterOptions) {
     this.#options = options;
   }
 
-  send(message: Message): void {
-    this.#post(message.to, message);
-  }
-
-  /** Hands a proposal to the leader, which answers with the ticket. */
-  forward(leader: MemberId, ticket: number, command: Uint8Array): void {
-    this.#post(leader, { kind: 'propose', life: this.#options.life, ticket, command });
+  send(to: MemberId, message: MemberMessage): void {
+    const { transport, epoch } = this.#options;
+    transport.send(to, message.kind === 'chunk' ? 'bulk' : 'control', encodeMessage(message, epoch));
   }
 
   receive(from: MemberId, bytes: Uint8Array): void {
@@ -60,42 +48,13 @@ export class Mail {
       log.warn({ from, error: messageOf(error) }, 'message of a manager not understood');
       return;
     }
-    if (epoch === undefined || message.epoch === undefined || message.epoch === epoch) this.#take(from, message);
+    if (epoch === undefined || message.epoch === undefined || message.epoch === epoch) this.#route(from, message);
     else if (message.epoch > epoch) onLaterEpoch?.(from);
   }
 
-  #take(from: MemberId, message: MemberMessage): void {
-    const { life, proposals, applied, step } = this.#options;
-    switch (message.kind) {
-      case 'propose':
-        this.#place(from, message);
-        return;
-      case 'proposed':
-        if (message.life === life) proposals.taken(message.ticket, message, applied());
-        return;
-      case 'refused':
-        if (message.life === life) proposals.refused(message.ticket, message.error);
-        return;
-      default:
-        step(message);
-    }
-  }
-
-  #place(from: MemberId, { life, ticket, command }: Forwarded): void {
-    const last = this.#last.get(from);
-    if (last?.life === life && ticket <= last.ticket) return;
-    this.#last.set(from, { life, ticket });
-    try {
-      // Told before the entry itself is sent: whoever applies it knows that it is awaited.
-      this.#post(from, { kind: 'proposed', life, ticket, ...this.#options.propose(command, from) });
-    } catch (error) {
-      if (!(error instanceof RucheError)) throw error;
-      this.#post(from, { kind: 'refused', life, ticket, error });
-    }
-  }
-
-  #post(to: MemberId, message: MemberMessage): void {
-    const lane = message.kind === 'chunk' ? 'bulk' : 'control';
-    this.#options.transport.send(to, lane, encodeMessage(message, this.#options.epoch));
+  #route(from: MemberId, message: MemberMessage): void {
+    if (message.kind === 'propose' || message.kind === 'proposed' || message.kind === 'refused')
+      this.#options.onProposalMessage(from, message);
+    else this.#options.onRaftMessage(message);
   }
 }

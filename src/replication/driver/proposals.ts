@@ -1,90 +1,156 @@
-import { type Entry, type MemberId, type Position, raftError } from '../../raft/index.ts';
+import { baseError, type Random, RucheError } from '../../base/index.ts';
+import { type Entry, isMember, type MemberId, type Position, raftError } from '../../raft/index.ts';
+import { storeError } from '../../store/index.ts';
 import { replicationError } from '../errors.ts';
-import type { CommittedEntry } from '../replicated-log.ts';
+import type { CommittedEntry, StateMachine } from '../replicated-log.ts';
+import type { MessageRouter, ProposalMessage } from './message-router.ts';
+import type { RaftRunner } from './raft-runner.ts';
 
-/** How long a leader may take to answer and to commit what another manager proposed, in ticks: as long as an action may take. */
-const PATIENCE_TICKS = 200;
+/** How long a proposal may take to be committed, in ticks. */
+const TIMEOUT_TICKS = 200;
 
-interface Proposal {
+/** The limit on proposals in flight. The manager's proposer normally has only one. */
+const MAX_PENDING = 64;
+
+interface PendingProposal {
   readonly resolve: (entry: CommittedEntry) => void;
   readonly reject: (error: Error) => void;
   ticksLeft: number;
 }
 
-/** What was proposed here and has no outcome yet. Where nobody can tell any more it is `outcome-unknown`, and never proposed again. */
-export class Proposals {
-  /** By the place in the log that the leader gave them. */
-  readonly #placed = new Map<number, Proposal & { readonly term: number }>();
-  /** On their way to the leader, by ticket. */
-  readonly #forwarded = new Map<number, Proposal>();
-  #nextTicket = 1;
+type ForwardRequest = Extract<ProposalMessage, { kind: 'propose' }>;
 
-  get count(): number {
-    return this.#placed.size + this.#forwarded.size;
+export interface ProposalTrackerOptions {
+  readonly id: MemberId;
+  readonly runner: RaftRunner;
+  readonly router: MessageRouter;
+  readonly machine: StateMachine;
+  readonly random: Random;
+  readonly appliedIndex: () => number;
+  /** Rewrites a forwarded command before the leader appends it. */
+  readonly adopt?: (command: Uint8Array) => Uint8Array;
+}
+
+/**
+ * Appends proposals on the leader, forwards them from a follower, and tracks each one until it is applied. A proposal whose outcome can no
+ * longer be determined is rejected with `outcome-unknown` and is never retried.
+ */
+export class ProposalTracker {
+  readonly #options: ProposalTrackerOptions;
+  /** Identifies this run of the process, because request IDs start at 1 again after a restart. */
+  readonly #incarnation: number;
+  /** Proposals that are in the leader's log, by index. */
+  readonly #appended = new Map<number, PendingProposal & { readonly term: number }>();
+  /** Proposals that are waiting for the leader's response, by request ID. */
+  readonly #forwarded = new Map<number, PendingProposal>();
+  /** The last request of each follower, used to drop duplicates. */
+  readonly #lastRequests = new Map<MemberId, Pick<ForwardRequest, 'life' | 'ticket'>>();
+  #nextRequestId = 1;
+
+  constructor(options: ProposalTrackerOptions) {
+    this.#options = options;
+    this.#incarnation = options.random.below(2 ** 32);
   }
 
-  /** This member leads and has written it behind its log. */
-  placed({ index, term }: Position): Promise<CommittedEntry> {
+  /** Throws `queue-full` if too many proposals are in flight. */
+  checkCapacity(): void {
+    if (this.#appended.size + this.#forwarded.size >= MAX_PENDING)
+      throw baseError('queue-full', { what: 'the log', limit: MAX_PENDING });
+  }
+
+  /** Resolves when the command is applied on this member. Throws synchronously if the command cannot be appended or forwarded. */
+  propose(command: Uint8Array, asLeader: boolean): Promise<CommittedEntry> {
+    const { id, runner, router, machine } = this.#options;
+    this.checkCapacity();
+    machine.check(command);
+    const { leader } = runner.state;
+    if (leader === undefined) throw storeError('no-leader');
+    if (leader === id) {
+      const { index, term } = runner.request((raft) => raft.propose([command]));
+      return new Promise((resolve, reject) => {
+        this.#appended.set(index, { term, resolve, reject, ticksLeft: TIMEOUT_TICKS });
+      });
+    }
+    if (asLeader) throw raftError('not-leader', { leader });
+    const ticket = this.#nextRequestId++;
     return new Promise((resolve, reject) => {
-      this.#placed.set(index, { term, resolve, reject, ticksLeft: PATIENCE_TICKS });
+      this.#forwarded.set(ticket, { resolve, reject, ticksLeft: TIMEOUT_TICKS });
+      router.send(leader, { kind: 'propose', life: this.#incarnation, ticket, command });
     });
   }
 
-  /** Another member leads; `send` gets the ticket with which it will answer. */
-  forwarded(send: (ticket: number) => void): Promise<CommittedEntry> {
-    const ticket = this.#nextTicket++;
-    return new Promise((resolve, reject) => {
-      this.#forwarded.set(ticket, { resolve, reject, ticksLeft: PATIENCE_TICKS });
-      send(ticket);
-    });
-  }
-
-  /** The leader took a forwarded one, into this place. It may be applied here already: then nobody looked at its outcome. */
-  taken(ticket: number, { index, term }: Position, applied: number): void {
-    const proposal = this.#forwarded.get(ticket);
-    if (proposal === undefined) return;
-    this.#forwarded.delete(ticket);
-    if (index <= applied) proposal.reject(replicationError('outcome-unknown'));
-    else this.#placed.set(index, { ...proposal, term });
-  }
-
-  /** The leader did not take it. */
-  refused(ticket: number, error: Error): void {
-    this.#forwarded.get(ticket)?.reject(error);
-    this.#forwarded.delete(ticket);
+  onMessage(from: MemberId, message: ProposalMessage): void {
+    if (message.kind === 'propose') {
+      this.#onForwardRequest(from, message);
+      return;
+    }
+    const proposal = this.#forwarded.get(message.ticket);
+    if (proposal === undefined || message.life !== this.#incarnation) return;
+    this.#forwarded.delete(message.ticket);
+    if (message.kind === 'refused') proposal.reject(message.error);
+    // If the entry was applied before this response arrived, its outcome was not recorded.
+    else if (message.index <= this.#options.appliedIndex()) proposal.reject(replicationError('outcome-unknown'));
+    else this.#appended.set(message.index, { ...proposal, term: message.term });
   }
 
   isAwaited({ index }: Entry): boolean {
-    return this.#placed.has(index);
+    return this.#appended.has(index);
   }
 
-  applied(entries: readonly Entry[], leader: MemberId | undefined): void {
-    if (this.#placed.size === 0) return;
+  onApplied(entries: readonly Entry[]): void {
+    if (this.#appended.size === 0) return;
     for (const entry of entries) {
-      const proposal = this.#placed.get(entry.index);
+      const proposal = this.#appended.get(entry.index);
       if (proposal === undefined) continue;
-      this.#placed.delete(entry.index);
+      this.#appended.delete(entry.index);
       if (proposal.term === entry.term) proposal.resolve(entry);
-      // Another leader's entry stands in its place: it never was in the log.
-      else proposal.reject(raftError('leadership-moving', { to: leader ?? 'another manager' }));
+      // Another leader overwrote the entry, so the proposal was never committed.
+      else
+        proposal.reject(raftError('leadership-moving', { to: this.#options.runner.state.leader ?? 'another manager' }));
     }
   }
 
   tick(): void {
-    for (const open of [this.#placed, this.#forwarded]) {
-      for (const [key, proposal] of open) {
+    for (const pending of [this.#appended, this.#forwarded]) {
+      for (const [key, proposal] of pending) {
         if (--proposal.ticksLeft > 0) continue;
-        open.delete(key);
+        pending.delete(key);
         proposal.reject(replicationError('outcome-unknown'));
       }
     }
   }
 
-  /** Whoever could have told of them does not any more. */
-  loseAll(cause?: Error): void {
-    const lost = [...this.#placed.values(), ...this.#forwarded.values()];
-    this.#placed.clear();
+  /** Rejects every pending proposal with `outcome-unknown`. */
+  abandonAll(cause?: Error): void {
+    const pending = [...this.#appended.values(), ...this.#forwarded.values()];
+    this.#appended.clear();
     this.#forwarded.clear();
-    for (const { reject } of lost) reject(replicationError('outcome-unknown', cause === undefined ? {} : { cause }));
+    for (const { reject } of pending) reject(replicationError('outcome-unknown', cause === undefined ? {} : { cause }));
+  }
+
+  #onForwardRequest(from: MemberId, { life, ticket, command }: ForwardRequest): void {
+    const { router } = this.#options;
+    const last = this.#lastRequests.get(from);
+    if (last?.life === life && ticket <= last.ticket) return;
+    this.#lastRequests.set(from, { life, ticket });
+    try {
+      // The response is sent before the entry is replicated, so the follower knows the index by the time it applies the entry.
+      router.send(from, { kind: 'proposed', life, ticket, ...this.#appendForwarded(from, command) });
+    } catch (error) {
+      if (!(error instanceof RucheError)) throw error;
+      router.send(from, { kind: 'refused', life, ticket, error });
+    }
+  }
+
+  #appendForwarded(from: MemberId, command: Uint8Array): Position {
+    const { runner, machine, adopt } = this.#options;
+    // A removed member may still have a valid certificate.
+    if (!isMember(runner.state.status.configuration, from)) throw replicationError('log-not-shared', { member: from });
+    const adopted = adopt?.(command) ?? command;
+    // The sender has checked the command too, but it may run a newer version than this leader.
+    machine.check(adopted);
+    const position = runner.request((raft) => raft.propose([adopted]));
+    runner.expediteCommit(position.index);
+    return position;
   }
 }

@@ -1,407 +1,292 @@
-import { baseError, type Cancel, type Clock, type Random, RucheError } from '../../base/index.ts';
+import type { Cancel, Clock, Random } from '../../base/index.ts';
 import {
   type Effects,
-  isMember,
+  type Entry,
   type MemberChange,
   type MemberId,
   type MemberStatus,
+  type Persisted,
   Raft,
-  raftError,
   type Settings,
-  type Snapshot,
   type Status,
+  soleMember,
 } from '../../raft/index.ts';
 import { storeError } from '../../store/index.ts';
 import type { Recovered, WriteAheadLog } from '../../wal/index.ts';
 import { replicationError } from '../errors.ts';
-import { LeadershipNews } from '../leadership-notifier.ts';
 import type { CommittedEntry, Leadership, ReplicatedLog, StateMachine } from '../replicated-log.ts';
 import type { ManagerLog, NextTurn } from '../runtime.ts';
-import { SnapshotKeeper, type SnapshotWishes } from '../snapshotter.ts';
+import { type SnapshotPolicy, Snapshotter } from '../snapshotter.ts';
 import { Applier } from './applier.ts';
-import { CommitNews } from './commit-notifier.ts';
-import { handOver } from './leadership-transfer.ts';
-import { type EpochFence, Mail } from './message-router.ts';
-import { Proposals } from './proposals.ts';
-import { Barriers } from './read-barriers.ts';
-import { markOf, type persistedOf } from './records.ts';
+import { LeadershipTracker } from './leadership.ts';
+import { type EpochFence, MessageRouter } from './message-router.ts';
+import { ProposalTracker } from './proposals.ts';
+import { RaftRunner } from './raft-runner.ts';
+import { ReadBarriers } from './read-barriers.ts';
+import { namesMembers, persistedOf, recordOf } from './records.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotSender } from './snapshot-sender.ts';
 import type { MemberTransport } from './transport.ts';
-import { DiskWriter } from './wal-writer.ts';
+import { WalWriter } from './wal-writer.ts';
 
-/** The core's unit of time, ms. Its settings are made for this one. */
+/** The duration of one Raft tick, in milliseconds. The core's default settings assume this value. */
 export const TICK_MS = 100;
 
-/** A disk that takes nothing for so long, ms, is full or hangs, and is not only slow. */
+/** A disk that completes no write for this many milliseconds is considered full or hung rather than slow. */
 export const DISK_STALL_MS = 5_000;
 
-/** Whether a member can't vote, nor count for a commit, however well it is heard. */
+/** Whether a member's disk is stalled. Such a member can neither vote nor count toward a commit, even if it is reachable. */
 export function isStalled({ stalledTicks }: MemberStatus): boolean {
   return stalledTicks * TICK_MS >= DISK_STALL_MS;
 }
 
-/** Proposals without an outcome; more are refused. The proposer above has one on its way at a time. */
-const MAX_OPEN_PROPOSALS = 64;
-
-export interface ClusterLogOptions extends SnapshotWishes, EpochFence {
+export interface RaftDriverOptions extends SnapshotPolicy, EpochFence {
   readonly id: MemberId;
   readonly wal: WriteAheadLog;
   readonly recovered: Recovered;
   readonly machine: StateMachine;
   readonly transport: MemberTransport;
-  /** Whether an empty log begins a cluster with this member; otherwise it waits for a leader to write to it. */
+  /** Whether to bootstrap a single-member cluster if the log is empty. Otherwise the member waits for a leader to contact it. */
   readonly isFounder: boolean;
-  /** The others are lost: this member goes on alone with all that it has, whatever its log says of them. */
+  /** Whether to force a new single-member cluster from the local log, whatever members that log lists. */
   readonly isSurvivor?: boolean;
   readonly settings?: Partial<Settings>;
-  /** Entries between two snapshots, and those kept before one for followers that are behind, as the cluster's settings say now. */
-  readonly snapshotInterval: () => number;
-  readonly entriesForSlowFollowers: () => number;
-  readonly oldSnapshots?: () => number;
-  readonly snapshotBytes?: number;
-  /** What another member proposes, as this leader writes it. */
+  /** Rewrites a forwarded command before the leader appends it. */
   readonly adopt?: (command: Uint8Array) => Uint8Array;
-  /** Whether the state machine does not answer: such a member must not stand for an election. */
+  /** Whether the state machine is unresponsive. Such a member does not start an election. */
   readonly isStuck?: () => boolean;
   readonly clock: Clock;
   readonly random: Random;
   readonly nextTurn: NextTurn;
   readonly log: ManagerLog;
-  /** Called once, when the log or the state can't be trusted any more: the process must end. */
+  /** Called once if the log or the state can no longer be trusted. The process must exit. */
   readonly onFatal: (error: Error) => void;
-  /** Called once, when the others have gone on without this member: it neither leads nor votes any more, nor holds what they send: its log may go. */
+  /** Called once when this member is removed from the cluster. It ignores Raft messages from then on, so its log may be deleted. */
   readonly onRemoved?: () => void;
 }
 
-/**
- * The replicated log of one member among several: runs the consensus core, and does what it asks for. Inputs change the core at once; what
- * follows from them is done at the end of the turn of the event loop, once for all that came in it.
- */
-export class ClusterLog implements ReplicatedLog {
-  readonly #options: Omit<ClusterLogOptions, 'recovered'>;
-  readonly #raft: Raft;
-  readonly #writer: DiskWriter;
+/** Runs one member of the Raft cluster. It drives the clock and routes the core's effects to the components that perform them. */
+export class RaftDriver implements ReplicatedLog {
+  readonly #options: Omit<RaftDriverOptions, 'recovered'>;
+  readonly #runner: RaftRunner;
+  readonly #router: MessageRouter;
+  readonly #writer: WalWriter;
   readonly #applier: Applier;
-  readonly #snapshots: SnapshotKeeper;
+  readonly #proposals: ProposalTracker;
+  readonly #barriers: ReadBarriers;
+  readonly #leadership: LeadershipTracker;
+  readonly #snapshotter: Snapshotter;
   readonly #sender: SnapshotSender;
   readonly #receiver: SnapshotReceiver;
-  readonly #proposals = new Proposals();
-  readonly #barriers: Barriers;
-  readonly #mail: Mail;
-  readonly #news: CommitNews;
-  readonly #leave: Cancel;
-  #stopTicks: Cancel = () => undefined;
-  readonly #leadership: LeadershipNews;
-  /** The last term in which this member led and had applied all that was committed before. */
-  #ledTerm = 0;
-  #isFlushing = false;
+  readonly #stopListening: Cancel;
+  #stopTicking: Cancel = () => undefined;
   #isClosed = false;
-  #hasEnded = false;
-  #wasRemoved = false;
-  #failure: Error | undefined;
+  #isRemoved = false;
 
-  constructor({ recovered: _applied, ...options }: ClusterLogOptions, persisted: ReturnType<typeof persistedOf>) {
+  /**
+   * Restores the snapshot, applies the entries that are known to be committed, and starts the member.
+   *
+   * @throws `entry-not-applied` if a recovered entry cannot be applied.
+   */
+  static async open({ recovered, ...options }: RaftDriverOptions): Promise<RaftDriver> {
+    const { id, wal, machine, isFounder, isSurvivor = false } = options;
+    let persisted = persistedOf(recovered);
+    const { snapshot } = recovered;
+    if (snapshot !== undefined) await machine.restore(snapshot, snapshot.chunks());
+    if (isSurvivor || (isFounder && !namesMembers(persisted))) {
+      const { entry, hardState } = soleMember(id, persisted);
+      await wal.append([recordOf(entry)], hardState);
+      persisted = { ...persisted, hardState, entries: [...persisted.entries, entry] };
+    } else if (recovered.hardState !== undefined) {
+      // This write makes a full disk fail the start. Otherwise the member would start but never respond.
+      await wal.append([], recovered.hardState);
+    }
+    const driver = new RaftDriver(options, persisted);
+    await driver.#finishRecovery();
+    return driver;
+  }
+
+  private constructor(options: Omit<RaftDriverOptions, 'recovered'>, persisted: Persisted) {
     this.#options = options;
-    const { id, wal, machine, random, settings = {}, clock, log, nextTurn, transport } = options;
-    this.#raft = new Raft({ id, random, settings }, persisted);
-    const onFailed = (error: unknown) => this.#fail(error);
-    const onDurable = (batch: number) => this.#tell((raft) => raft.persisted(batch));
-    this.#writer = new DiskWriter({ wal, clock, log, onDurable, onFailed });
+    const { id, random, settings = {}, clock, transport, onFatal } = options;
+    const appliedIndex = () => this.#applier.index;
+    const runner = new RaftRunner({
+      raft: new Raft({ id, random, settings }, persisted),
+      clock,
+      appliedIndex,
+      onEffects: (effects) => this.#perform(effects),
+      onFailure: (error) => {
+        this.#onStopped(error);
+        onFatal(error);
+      },
+    });
+    const router = new MessageRouter({
+      ...options,
+      onRaftMessage: (message) => {
+        if (!this.#isRemoved) runner.notify((raft) => raft.step(message));
+      },
+      onProposalMessage: (from, message) => this.#proposals.onMessage(from, message),
+    });
+    const shared = { ...options, runner, router };
+    this.#runner = runner;
+    this.#router = router;
+    this.#writer = new WalWriter(shared);
     this.#applier = new Applier(
       {
-        machine,
-        nextTurn,
+        ...options,
         isAwaited: (entry) => this.#proposals.isAwaited(entry),
-        onApplied: (entries) => this.#applied(entries),
-        onFailed,
+        onApplied: (entries) => this.#onApplied(entries),
+        onFailed: (error) => runner.fail(error),
       },
       persisted.snapshot?.index ?? 0,
     );
-    let writing: Snapshot | undefined;
-    this.#snapshots = new SnapshotKeeper(
-      {
-        ...options,
-        describe: ({ index }) => {
-          writing = this.#raft.snapshotAt(index);
-          return writing && markOf(writing);
-        },
-        onWritten: () => {
-          const [written, entries] = [writing, options.entriesForSlowFollowers()];
-          if (written !== undefined) this.#tell((raft) => raft.snapshotStored(written, entries));
-        },
-      },
-      { entries: persisted.entries.length, bytes: persisted.entries.reduce((sum, { bytes }) => sum + bytes.length, 0) },
-      onFailed,
-    );
-    this.#barriers = new Barriers(clock);
-    this.#news = new CommitNews(clock, () => this.#flushSoon());
-    this.#mail = new Mail({
-      ...options,
-      life: random.below(2 ** 32),
-      step: (message) => this.#wasRemoved || this.#tell((raft) => raft.step(message)),
-      propose: (command, from) => {
-        // Its certificate may still be good for others: only who shares the log writes to it.
-        if (!isMember(this.#raft.status.configuration, from))
-          throw replicationError('log-not-shared', { member: from });
-        const adopted = options.adopt?.(command) ?? command;
-        // Whoever sent it did so as well, but may be of a later version than this leader.
-        machine.check(adopted);
-        const place = this.#place(adopted);
-        this.#news.await(place.index);
-        return place;
-      },
-      proposals: this.#proposals,
-      applied: () => this.#applier.index,
-    });
-    this.#sender = new SnapshotSender({
-      wal,
-      send: (chunk) => this.#mail.send(chunk),
-      onGone: (to) => this.#tell((raft) => raft.snapshotGone(to)),
-      onFailed,
-    });
+    this.#proposals = new ProposalTracker({ ...shared, appliedIndex });
+    this.#barriers = new ReadBarriers(clock);
+    this.#leadership = new LeadershipTracker({ ...shared, onLeaderLost: (leader) => this.#onLeaderLost(leader) });
+    this.#snapshotter = new Snapshotter(shared, persisted.entries);
+    this.#sender = new SnapshotSender(shared);
     this.#receiver = new SnapshotReceiver({
-      clock,
-      wal,
-      machine,
-      log,
+      ...shared,
       settled: async () => {
         await this.#writer.settled();
         await this.#applier.settled();
       },
-      onStored: (chunk) => this.#tell((raft) => raft.chunkStored(chunk)),
-      onInstalled: ({ index }) => this.#installed(index),
-      onRefused: () => this.#tell((raft) => raft.chunkRefused()),
-      onFailed,
+      onInstalled: ({ index }) => {
+        this.#applier.restored(index);
+        this.#barriers.applied(index);
+      },
     });
-    this.#leadership = new LeadershipNews(this.#leadershipNow());
-    this.#leave = transport.listen({
-      received: (from, message) => this.#mail.receive(from, message),
-      disconnected: (other) => this.#tell((raft) => raft.disconnected(other)),
+    this.#stopListening = transport.listen({
+      received: (from, message) => router.receive(from, message),
+      disconnected: (member) => runner.notify((raft) => raft.disconnected(member)),
     });
-    this.#tick();
-    this.#flush();
-  }
-
-  /** Resolves when what the disk knew to be committed is applied. */
-  async recovered(): Promise<void> {
-    await this.#applier.settled();
-    if (this.#failure !== undefined) throw this.#failure;
+    this.#scheduleTick();
+    runner.flush();
   }
 
   async propose(bytes: Uint8Array, asLeader = false): Promise<CommittedEntry> {
-    // Others would keep what finds no room here. Alone it is refused before it stands in the log, which takes nothing back.
-    if (this.#isAlone) await this.#options.wal.reserve(bytes.length);
-    return await this.#propose(bytes, asLeader);
-  }
-
-  get #isAlone(): boolean {
-    const { voters, outgoingVoters } = this.#raft.status.configuration;
-    return voters.length === 1 && outgoingVoters.length === 0 && voters[0] === this.#options.id;
-  }
-
-  #propose(bytes: Uint8Array, asLeader: boolean): Promise<CommittedEntry> {
-    try {
-      this.#refuse();
-      this.#options.machine.check(bytes);
-      const { leader } = this.#raft;
-      if (leader === undefined) throw storeError('no-leader');
-      if (leader === this.#options.id) return this.#proposals.placed(this.#place(bytes));
-      if (asLeader) throw raftError('not-leader', { leader });
-      return this.#proposals.forwarded((ticket) => this.#mail.forward(leader, ticket, bytes));
-    } catch (error) {
-      return Promise.reject(error);
-    }
+    // An appended entry cannot be withdrawn. With other voters it can commit without this disk, but a sole voter must reserve the space first.
+    if (this.#isSoleVoter()) await this.#options.wal.reserve(bytes.length);
+    this.#checkOpen();
+    return await this.#proposals.propose(bytes, asLeader);
   }
 
   readBarrier(isUrgent = false): Promise<void> {
-    if (this.#failure !== undefined) return Promise.reject(this.#failure);
+    const runner = this.#runner;
+    if (runner.failure !== undefined) return Promise.reject(runner.failure);
     if (this.#isClosed) return Promise.reject(replicationError('manager-stopping'));
-    if (isUrgent && this.#raft.isCutOff) return Promise.reject(storeError('no-leader'));
-    return this.#barriers.wait(
-      this.#ask((raft) => raft.read()),
-      isUrgent,
-    );
+    if (isUrgent && runner.state.isCutOff) return Promise.reject(storeError('no-leader'));
+    const readId = runner.request((raft) => raft.read());
+    return this.#barriers.wait(readId, isUrgent);
   }
 
   leadership(): Leadership {
-    return this.#leadership.now;
+    return this.#leadership.current;
   }
 
   onLeadership(listener: (leadership: Leadership) => void): Cancel {
-    return this.#leadership.listen(listener);
+    return this.#leadership.subscribe(listener);
   }
 
-  /** For people and metrics. */
   status(): Status {
-    return this.#raft.status;
+    return this.#runner.state.status;
   }
 
-  /** For how long its disk has taken nothing of what waits for it, ms: it hangs, or is full. */
+  /** How long the current WAL write has been in flight, in milliseconds. */
   get diskStalledMs(): number {
     return this.#writer.stalledMs;
   }
 
-  /** Begins a change of the members and returns its index; throws where it can't be made now. */
+  /** Starts a membership change and returns the index of its entry. Throws if the change is not possible now. */
   changeMembers(changes: readonly MemberChange[]): number {
-    this.#refuse();
-    return this.#ask((raft) => raft.changeMembers(changes));
+    this.#checkOpen();
+    this.#proposals.checkCapacity();
+    return this.#runner.request((raft) => raft.changeMembers(changes));
   }
 
-  /** Begins to hand the lead to another member; throws where there is none to take it. */
+  /** Starts a leadership transfer. Throws if no other member can take over. */
   transferLeadership(): void {
-    this.#ask((raft) => raft.transferLeadership());
+    this.#leadership.transfer();
   }
 
-  /** Hands the lead over where there is somebody to take it, then ends. */
+  /** Transfers leadership if possible, finishes the pending writes and closes the WAL. */
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    if (this.#failure === undefined && this.#raft.role === 'leader') await handOver(this, this.#options);
-    this.#end(replicationError('manager-stopping'));
-    // First, for a snapshot that arrives waits for the disk, which may wait for room.
+    const runner = this.#runner;
+    if (!runner.isStopped && runner.state.role === 'leader') await this.#leadership.stepDown();
+    if (!runner.isStopped) {
+      runner.stop();
+      this.#onStopped(replicationError('manager-stopping'));
+    }
+    // The writer closes first, because the receiver waits for it and it may be waiting for disk space.
     const written = this.#writer.close();
     await this.#receiver.close();
     await this.#sender.stop();
     await this.#applier.close();
     await written;
-    await this.#snapshots.settled();
+    await this.#snapshotter.settled();
     await this.#options.wal.close();
   }
 
-  #refuse(): void {
-    if (this.#failure !== undefined) throw this.#failure;
+  async #finishRecovery(): Promise<void> {
+    await this.#applier.settled();
+    this.#checkOpen();
+  }
+
+  #checkOpen(): void {
+    if (this.#runner.failure !== undefined) throw this.#runner.failure;
     if (this.#isClosed) throw replicationError('manager-stopping');
-    if (this.#proposals.count >= MAX_OPEN_PROPOSALS)
-      throw baseError('queue-full', { what: 'the log', limit: MAX_OPEN_PROPOSALS });
   }
 
-  /** Writes a command behind the leader's log. */
-  #place(command: Uint8Array) {
-    return this.#ask((raft) => raft.propose([command]));
+  #isSoleVoter(): boolean {
+    const { voters, outgoingVoters } = this.status().configuration;
+    return voters.length === 1 && outgoingVoters.length === 0 && voters[0] === this.#options.id;
   }
 
-  /** Asks something of the core. What it refuses comes out; what is broken in it ends this member. */
-  #ask<T>(change: (raft: Raft) => T): T {
-    if (this.#hasEnded) throw this.#failure ?? replicationError('manager-stopping');
-    this.#flushSoon();
-    try {
-      return change(this.#raft);
-    } catch (error) {
-      if (error instanceof RucheError) throw error;
-      this.#fail(error);
-      throw replicationError('outcome-unknown', { cause: error });
-    }
+  #scheduleTick(): void {
+    const { clock, isStuck, onRemoved } = this.#options;
+    const runner = this.#runner;
+    this.#stopTicking = clock.after(TICK_MS, () => {
+      this.#scheduleTick();
+      this.#proposals.tick();
+      if (runner.state.role === 'leader' || isStuck?.() !== true) runner.notify((raft) => raft.tick());
+      if (runner.state.isCutOff) this.#barriers.rejectUrgent();
+      if (this.#isRemoved || runner.state.removedAt === 0) return;
+      this.#isRemoved = true;
+      onRemoved?.();
+    });
   }
 
-  /** Tells the core what happened. It refuses nothing then. */
-  #tell(change: (raft: Raft) => void): void {
-    if (this.#hasEnded) return;
-    this.#flushSoon();
-    try {
-      change(this.#raft);
-    } catch (error) {
-      this.#fail(error);
-    }
-  }
-
-  /** In a later microtask, so that all inputs of a turn share their effects. */
-  #flushSoon(): void {
-    if (this.#isFlushing || this.#hasEnded) return;
-    this.#isFlushing = true;
-    Promise.resolve().then(() => this.#flush());
-  }
-
-  #flush(): void {
-    this.#isFlushing = false;
-    if (this.#hasEnded) return;
-    try {
-      const effects = this.#raft.takeEffects(this.#news.mayWait(this.#applier.index));
-      this.#news.note(effects.isNewsHeld);
-      this.#carryOut(effects);
-    } catch (error) {
-      this.#fail(error);
-    }
-  }
-
-  #carryOut({ persist, messages, committed, reads, chunksToSend, chunksToStore }: Effects): void {
-    for (const message of messages) this.#mail.send(message);
+  #perform({ persist, messages, committed, reads, chunksToSend, chunksToStore }: Effects): void {
+    for (const message of messages) this.#router.send(message.to, message);
     this.#writer.write(persist);
-    this.#noteLeadership();
+    this.#leadership.refresh();
     this.#applier.take(committed);
     this.#barriers.ready(reads, this.#applier.index);
     if (chunksToSend.length > 0) this.#sender.request(chunksToSend);
     if (chunksToStore.length > 0) this.#receiver.take(chunksToStore);
   }
 
-  #applied(entries: Parameters<Proposals['applied']>[0]): void {
-    const { role, term, leader } = this.#raft;
+  #onApplied(entries: readonly Entry[]): void {
     const { index } = this.#applier;
-    this.#tell((raft) => raft.applied(index));
-    this.#proposals.applied(entries, leader);
+    this.#runner.notify((raft) => raft.applied(index));
+    this.#proposals.onApplied(entries);
     this.#barriers.applied(index);
-    // A leader's first entry: all that was committed before it stands in front of it.
-    if (role === 'leader' && entries.some((entry) => entry.kind === 'no-op' && entry.term === term)) {
-      this.#ledTerm = term;
-      this.#noteLeadership();
-    }
-    const commands = entries.filter(({ kind }) => kind === 'command');
-    if (commands.length > 0) this.#snapshots.noteApplied(commands);
+    this.#leadership.onApplied(entries);
+    this.#snapshotter.onApplied(entries);
   }
 
-  #installed(index: number): void {
-    this.#applier.restored(index);
-    this.#barriers.applied(index);
+  #onLeaderLost(formerLeader: string): void {
+    this.#proposals.abandonAll();
+    if (formerLeader === this.#options.id) this.#sender.stop().catch((error: unknown) => this.#runner.fail(error));
   }
 
-  #tick(): void {
-    this.#stopTicks = this.#options.clock.after(TICK_MS, () => {
-      this.#tick();
-      this.#proposals.tick();
-      if (this.#raft.role === 'leader' || this.#options.isStuck?.() !== true) this.#tell((raft) => raft.tick());
-      if (this.#raft.isCutOff) this.#barriers.rejectUrgent();
-      if (this.#wasRemoved || this.#raft.removedAt === 0) return;
-      this.#wasRemoved = true;
-      this.#options.onRemoved?.();
-    });
-  }
-
-  #leadershipNow(): Leadership {
-    const { role, term, leader } = this.#raft;
-    const known = leader === undefined || this.#hasEnded ? {} : { leader };
-    if (this.#hasEnded || role === 'follower') return { role: 'follower', term, ...known };
-    return { role: role === 'leader' && this.#ledTerm === term ? 'leader' : 'candidate', term, ...known };
-  }
-
-  #noteLeadership(): void {
-    const before = this.#leadership.now;
-    const now = this.#leadershipNow();
-    if (now.role === before.role && now.term === before.term && now.leader === before.leader) return;
-    // Whoever placed them can't tell what becomes of them any more.
-    if (before.leader !== undefined && (now.leader !== before.leader || now.term !== before.term)) {
-      this.#proposals.loseAll();
-      if (before.leader === this.#options.id) this.#sender.stop().catch((error: unknown) => this.#fail(error));
-    }
-    if (now.role !== before.role) this.#options.log.info({ ...now }, 'leadership changed');
-    this.#leadership.tell(now);
-  }
-
-  #fail(error: unknown): void {
-    if (this.#hasEnded) return;
-    this.#failure = error instanceof Error ? error : new Error(String(error));
-    this.#end(this.#failure);
-    this.#options.onFatal(this.#failure);
-  }
-
-  /** Nothing goes in or out any more. */
-  #end(error: Error): void {
-    if (this.#hasEnded) return;
-    this.#hasEnded = true;
-    this.#stopTicks();
-    this.#news.stop();
-    this.#leave();
-    this.#proposals.loseAll(error);
-    this.#barriers.rejectAll(error);
-    this.#noteLeadership();
+  #onStopped(reason: Error): void {
+    this.#stopTicking();
+    this.#stopListening();
+    this.#proposals.abandonAll(reason);
+    this.#barriers.rejectAll(reason);
+    this.#leadership.refresh();
   }
 }

@@ -16,7 +16,7 @@ interface Barrier {
 }
 
 /** Reads that wait until this member has applied what was committed when they began. */
-export class Barriers {
+export class ReadBarriers {
   readonly #clock: Clock;
   #open: Barrier[] = [];
 

@@ -1,13 +1,13 @@
 import { RucheError } from '../../base/index.ts';
-import type { ChunkMessage, ChunkRequest, MemberId } from '../../raft/index.ts';
+import type { ChunkRequest, MemberId } from '../../raft/index.ts';
 import type { WriteAheadLog } from '../../wal/index.ts';
+import type { MessageRouter } from './message-router.ts';
+import type { RaftRunner } from './raft-runner.ts';
 
 export interface SnapshotSenderOptions {
   readonly wal: WriteAheadLog;
-  readonly send: (chunk: ChunkMessage) => void;
-  /** The snapshot was replaced before it was sent. */
-  readonly onGone: (to: MemberId) => void;
-  readonly onFailed: (error: unknown) => void;
+  readonly runner: RaftRunner;
+  readonly router: MessageRouter;
 }
 
 /** One snapshot as it is read for one follower: its file stays open, also when a newer one takes its place. */
@@ -71,16 +71,16 @@ export class SnapshotSender {
   }
 
   async #serve(request: ChunkRequest): Promise<void> {
-    const { send, onGone, onFailed } = this.#options;
+    const { runner, router } = this.#options;
     const { to, number, snapshot } = request;
     try {
       const reader = await this.#reader(to, snapshot.index, number);
       const chunk = await reader.read(number);
-      if (chunk !== undefined) send({ ...request, ...chunk });
+      if (chunk !== undefined) router.send(to, { ...request, ...chunk });
     } catch (error) {
       this.#readers.delete(to);
-      if (error instanceof RucheError && error.code === 'snapshot-gone') onGone(to);
-      else onFailed(error);
+      if (error instanceof RucheError && error.code === 'snapshot-gone') runner.notify((raft) => raft.snapshotGone(to));
+      else runner.fail(error);
     }
   }
 

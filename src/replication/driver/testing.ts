@@ -6,8 +6,7 @@ import { SimulatedDisk } from '../../wal/simulated/index.ts';
 import { nextTurn } from '../runtime.ts';
 import { StoreMachine } from '../state-machine.ts';
 import { MemoryLog, settle } from '../testing.ts';
-import { openClusterLog } from './open-cluster-log.ts';
-import { type ClusterLog, type ClusterLogOptions, TICK_MS } from './raft-driver.ts';
+import { RaftDriver, type RaftDriverOptions, TICK_MS } from './raft-driver.ts';
 import type { MemberLane, MemberListener, MemberTransport } from './transport.ts';
 
 /** For tests: members on simulated disks, whose messages arrive in the next turn of the event loop unless a test keeps them. */
@@ -45,7 +44,7 @@ export function openWal(disk: SimulatedDisk, random: Random, onFatal: (error: Er
 }
 
 export interface TestMember {
-  readonly log: ClusterLog;
+  readonly log: RaftDriver;
   readonly store: Store;
   readonly machine: StoreMachine;
   readonly disk: SimulatedDisk;
@@ -68,7 +67,7 @@ export class TestCluster {
     id: string,
     disk = new SimulatedDisk(),
     isFounder = id === 'n1',
-    more: Partial<ClusterLogOptions> = {},
+    more: Partial<RaftDriverOptions> = {},
   ): Promise<TestMember> {
     const random = new SeededRandom(this.#seed++);
     const store = new Store();
@@ -77,7 +76,7 @@ export class TestCluster {
     const notes = new MemoryLog();
     const onFatal = (error: Error) => fatal.push(error);
     const wal = await openWal(disk, random, onFatal);
-    const log = await openClusterLog({
+    const log = await RaftDriver.open({
       id,
       wal: wal.log,
       recovered: wal.recovered,

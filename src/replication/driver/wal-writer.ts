@@ -1,37 +1,37 @@
-import { type Clock, type Instant, messageOf, RucheError } from '../../base/index.ts';
+import { type Clock, type Instant, messageOf, RucheError, sleep } from '../../base/index.ts';
 import type { PersistBatch } from '../../raft/index.ts';
 import type { HardState, LogRecord, WriteAheadLog } from '../../wal/index.ts';
 import type { ManagerLog } from '../runtime.ts';
-import { Rest } from './disk-backoff.ts';
+import type { RaftRunner } from './raft-runner.ts';
 import { recordOf } from './records.ts';
 
 /** Bytes of entries that share one write; the core hands out no larger batches. */
 const MAX_WRITE_BYTES = 4 * 1024 * 1024;
 
-export interface DiskWriterOptions {
+/** The delay before a write to a full disk is retried, in milliseconds. */
+export const DISK_FULL_RETRY_MS = 1_000;
+
+export interface WalWriterOptions {
   readonly wal: WriteAheadLog;
   readonly clock: Clock;
   readonly log: ManagerLog;
-  /** Batches up to this number are durable. */
-  readonly onDurable: (batch: number) => void;
-  readonly onFailed: (error: unknown) => void;
+  readonly runner: RaftRunner;
 }
 
 /**
  * Writes what the core wants durable, in order: one write at a time, and all that comes meanwhile shares the next. A full disk holds up this
  * member alone: the others go on without its vote, and it goes on when there is room.
  */
-export class DiskWriter {
-  readonly #options: DiskWriterOptions;
+export class WalWriter {
+  readonly #options: WalWriterOptions;
   #waiting: PersistBatch[] = [];
   #writing: Promise<void> | undefined;
   /** Of the write that is under way. */
   #begunAt: Instant = 0;
-  readonly #rest: Rest;
+  readonly #closing = new AbortController();
 
-  constructor(options: DiskWriterOptions) {
+  constructor(options: WalWriterOptions) {
     this.#options = options;
-    this.#rest = new Rest(options.clock);
   }
 
   write(batches: readonly PersistBatch[]): void {
@@ -52,7 +52,7 @@ export class DiskWriter {
 
   /** Gives up waiting for room; what is being written is finished. */
   async close(): Promise<void> {
-    this.#rest.end();
+    this.#closing.abort();
     await this.#writing;
   }
 
@@ -62,10 +62,10 @@ export class DiskWriter {
         const records = batches.flatMap(({ entries }) => entries.map(recordOf));
         const last = batches.at(-1);
         if (last === undefined || !(await this.#append(records, last.hardState))) return;
-        this.#options.onDurable(last.number);
+        this.#options.runner.notify((raft) => raft.persisted(last.number));
       }
     } catch (error) {
-      this.#options.onFailed(error);
+      this.#options.runner.fail(error);
     } finally {
       this.#writing = undefined;
     }
@@ -93,8 +93,8 @@ export class DiskWriter {
       } catch (error) {
         if (!(error instanceof RucheError) || error.code !== 'log-disk-full') throw error;
         if (tries === 1) log.warn({ error: messageOf(error) }, 'log not written');
-        await this.#rest.take();
-        if (this.#rest.isOver) return false;
+        await sleep(clock, DISK_FULL_RETRY_MS, this.#closing.signal);
+        if (this.#closing.signal.aborted) return false;
       }
     }
   }

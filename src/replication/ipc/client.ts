@@ -1,8 +1,13 @@
 import { type Cancel, type Clock, deserializeError, serializeError } from '../../base/index.ts';
 import { type MemberChange, raftError, type Status } from '../../raft/index.ts';
 import { replicationError } from '../errors.ts';
-import { LeadershipNews } from '../leadership-notifier.ts';
-import type { CommittedEntry, Leadership, MemberLog, StateMachine } from '../replicated-log.ts';
+import {
+  type CommittedEntry,
+  type Leadership,
+  LeadershipNotifier,
+  type MemberLog,
+  type StateMachine,
+} from '../replicated-log.ts';
 import type { NextTurn } from '../runtime.ts';
 import type { Ask, Found, Pulse, StoreLine, ToStore } from './messages.ts';
 import { PieceReader, PieceSource } from './snapshot-chunks.ts';
@@ -62,7 +67,7 @@ export class LinkedLog implements MemberLog {
   readonly #options: LinkedLogOptions;
   readonly #opened = Promise.withResolvers<void>();
   readonly #asked = new Map<number, Asked>();
-  readonly #leadership = new LeadershipNews({ role: 'follower', term: 0 });
+  readonly #leadership = new LeadershipNotifier({ role: 'follower', term: 0 });
   readonly #source: PieceSource;
   #reader: PieceReader | undefined;
   #inbox: Ordered[] = [];
@@ -94,7 +99,7 @@ export class LinkedLog implements MemberLog {
   async propose(bytes: Uint8Array, asLeader = false): Promise<CommittedEntry> {
     const { machine, pulse } = this.#options;
     machine.check(bytes);
-    const { role, term, leader } = this.#leadership.now;
+    const { role, term, leader } = this.#leadership.current;
     if (asLeader && role !== 'leader') throw raftError('not-leader', { leader });
     // The snapshot that is wanted is made with the next entry, which is this one.
     if (pulse().isSnapshotWanted !== this.#wasSnapshotWanted) this.#tell();
@@ -109,11 +114,11 @@ export class LinkedLog implements MemberLog {
   }
 
   leadership(): Leadership {
-    return this.#leadership.now;
+    return this.#leadership.current;
   }
 
   onLeadership(listener: (leadership: Leadership) => void): Cancel {
-    return this.#leadership.listen(listener);
+    return this.#leadership.subscribe(listener);
   }
 
   status(): Status {
@@ -139,7 +144,7 @@ export class LinkedLog implements MemberLog {
    * to wait for. Only this store's own word lets others have a say.
    */
   #leadsAlone(): boolean {
-    if (this.#leadership.now.role !== 'leader' || this.#changes > 0) return false;
+    if (this.#leadership.current.role !== 'leader' || this.#changes > 0) return false;
     if (this.#failure !== undefined || this.#closing !== undefined) return false;
     // Learners propose, too.
     const { voters, outgoingVoters, learners } = this.status().configuration;
@@ -226,7 +231,7 @@ export class LinkedLog implements MemberLog {
         this.#status = message.status;
         return undefined;
       case 'leadership':
-        this.#leadership.tell(message.leadership);
+        this.#leadership.publish(message.leadership);
         return undefined;
       default:
         this.#takeRare(message);
@@ -239,7 +244,7 @@ export class LinkedLog implements MemberLog {
     switch (message.kind) {
       case 'opened':
         this.found = message.found;
-        this.#leadership.tell(message.leadership);
+        this.#leadership.publish(message.leadership);
         this.#status = message.status;
         this.#opened.resolve();
         return;

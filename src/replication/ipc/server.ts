@@ -2,8 +2,7 @@ import { type Cancel, type Instant, messageOf, RucheError, serializeError } from
 import { isMember, type MemberId, raftError, type Status } from '../../raft/index.ts';
 import { entryAt } from '../../store/index.ts';
 import { type Recovered, walError } from '../../wal/index.ts';
-import { openClusterLog } from '../driver/open-cluster-log.ts';
-import { type ClusterLog, type ClusterLogOptions, DISK_STALL_MS, isStalled } from '../driver/raft-driver.ts';
+import { DISK_STALL_MS, isStalled, RaftDriver, type RaftDriverOptions } from '../driver/raft-driver.ts';
 import type { Ask, LogLine, Pulse, ToLog, ToStore } from './messages.ts';
 import { SentMachine } from './remote-state-machine.ts';
 
@@ -26,7 +25,7 @@ type StoresOwn =
   | 'onFatal'
   | 'onRemoved';
 
-export interface ServeLogOptions extends Omit<ClusterLogOptions, StoresOwn> {
+export interface ServeLogOptions extends Omit<RaftDriverOptions, StoresOwn> {
   readonly line: LogLine;
 }
 
@@ -42,8 +41,8 @@ export class LogServer {
   #recovered: Recovered | undefined;
   readonly #machine: SentMachine;
   /** Nothing where it could not be opened. */
-  #opening: Promise<ClusterLog | undefined> | undefined;
-  #log: ClusterLog | undefined;
+  #opening: Promise<RaftDriver | undefined> | undefined;
+  #log: RaftDriver | undefined;
   #pulse: (Pulse & { readonly heardAt: Instant }) | undefined;
   #beats = 0;
   #silentBeats = 0;
@@ -78,12 +77,12 @@ export class LogServer {
     } else this.#machine.heard(message);
   }
 
-  async #open(first: Pulse, recovered: Recovered): Promise<ClusterLog | undefined> {
+  async #open(first: Pulse, recovered: Recovered): Promise<RaftDriver | undefined> {
     const { line, ...options } = this.#options;
     const told = () => this.#pulse ?? first;
     const found = { records: recovered.records.length, cutBytes: recovered.cutBytes };
     try {
-      const log = await openClusterLog({
+      const log = await RaftDriver.open({
         ...options,
         recovered,
         machine: this.#machine,
@@ -133,7 +132,7 @@ export class LogServer {
   }
 
   /** Nothing where the store has its answer. */
-  async #carryOut(log: ClusterLog, ticket: number, ask: Ask): Promise<Answer | undefined> {
+  async #carryOut(log: RaftDriver, ticket: number, ask: Ask): Promise<Answer | undefined> {
     switch (ask.what) {
       case 'propose':
         return await this.#propose(log, ticket, ask);
@@ -156,7 +155,7 @@ export class LogServer {
   }
 
   async #propose(
-    log: ClusterLog,
+    log: RaftDriver,
     ticket: number,
     { bytes, term }: { bytes: Uint8Array; term?: number },
   ): Promise<Answer | undefined> {
@@ -174,7 +173,7 @@ export class LogServer {
     }
   }
 
-  #beat(log: ClusterLog): void {
+  #beat(log: RaftDriver): void {
     this.#cancelBeat = this.#options.clock.after(BEAT_MS, () => {
       this.#beat(log);
       this.#beats++;
@@ -191,7 +190,7 @@ export class LogServer {
     });
   }
 
-  #letGo(log: ClusterLog, why: string): void {
+  #letGo(log: RaftDriver, why: string): void {
     const { log: notes } = this.#options;
     try {
       log.transferLeadership();
