@@ -13,4 +13,4 @@ export type { AskManager } from './endpoints/drain-round.ts';
 export { factsOfNetwork, toldNetworks } from './endpoints/records.ts';
 export { UnheldNodes } from './liveness/unowned-nodes.ts';
 export type { DispatcherOptions, Peer } from './options.ts';
-export { NO_CONTACT } from './sessions/handshake.ts';
+export { NO_CONTACT } from './sessions/acceptor.ts';

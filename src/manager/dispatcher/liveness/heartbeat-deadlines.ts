@@ -1,15 +1,8 @@
-import type { Cancel, Clock, Instant, Random } from '../../../base/index.ts';
+import type { Cancel, Clock, Instant } from '../../../base/index.ts';
 import type { NodeId } from '../../../model/index.ts';
 
 /** Heartbeats that may be missed: a node is down after three periods without word of it, as in Swarm. */
 export const PERIODS = 3;
-
-/** Agents are told periods shorter by up to this share, so that those who came together do not go on coming together. */
-const PERIOD_SPREAD = 0.1;
-
-export function spreadPeriodMs(periodMs: number, random: Random): number {
-  return periodMs - random.below(Math.floor(periodMs * PERIOD_SPREAD) + 1);
-}
 
 export interface DeadlinesOptions {
   readonly clock: Clock;

@@ -1,0 +1,150 @@
+import { equalCanonical, heartbeatPeriodMs, type Node, type NodeId } from '../../../model/index.ts';
+import type { DispatcherOptions } from '../options.ts';
+import type { Session } from '../sessions/session.ts';
+import type { SessionTable } from '../sessions/session-table.ts';
+import { Deadlines, PERIODS } from './heartbeat-deadlines.ts';
+import { absent, down, HEARTBEAT_FAILURE, LEADERSHIP_CHANGED } from './node-states.ts';
+import { NodeWriter } from './node-writer.ts';
+
+/** Heartbeat periods are shortened by a random fraction up to this value, so that agents that connect together drift apart. */
+const HEARTBEAT_JITTER = 0.1;
+
+const FINDING_NEW_MANAGER = 'node is currently trying to find new manager';
+const DAEMON_STOPPED = 'the daemon of this node was stopped: its tasks run on, and it is awaited back';
+
+/** Why a node no longer has a session with this manager. `missingNodes` counts the nodes that timed out together, including this one. */
+type Absence =
+  | { readonly reason: 'dispatcher-restarted' | 'disconnected' | 'daemon-stopped' }
+  | { readonly reason: 'heartbeat-timeout'; readonly missingNodes: number };
+
+export interface LivenessTrackerOptions extends DispatcherOptions {
+  readonly sessions: SessionTable;
+  /** Called when a node has missed its heartbeats, before the node is marked as down. It must end the node's session. */
+  readonly onTimeout: (nodeId: NodeId) => void;
+}
+
+/**
+ * Tracks the heartbeats of the nodes that this manager owns and writes their status to the store. A manager owns a node from the moment
+ * it opens a session until the node is marked as absent or opens a session with another manager.
+ */
+export class LivenessTracker {
+  readonly #options: LivenessTrackerOptions;
+  readonly #absences = new Map<NodeId, Absence>();
+  readonly #deadlines: Deadlines;
+  readonly #writer: NodeWriter;
+
+  constructor(options: LivenessTrackerOptions) {
+    this.#options = options;
+    this.#deadlines = new Deadlines({
+      ...options,
+      periodMs: () => this.#periodMs(),
+      onPassed: (nodeId, missingNodes) => this.#onTimeout(nodeId, missingNodes),
+    });
+    this.#writer = new NodeWriter({ ...options, wanted: (node) => this.#desiredNode(node) });
+  }
+
+  /** Releases the nodes that this manager owned before it stopped, so that the leader tracks them. This takes 10 ms for 10,000 nodes. */
+  start(): void {
+    const { view, nodeId } = this.#options;
+    this.#writer.start();
+    for (const { ID, Internal } of view.list('node'))
+      if (Internal.Holder === nodeId) this.#markAbsent(ID, { reason: 'dispatcher-restarted' });
+  }
+
+  stop(): void {
+    this.#absences.clear();
+    this.#deadlines.clear();
+    this.#writer.stop();
+  }
+
+  onSessionOpened(session: Session): void {
+    this.#absences.delete(session.nodeId);
+    this.renewDeadline(session);
+  }
+
+  renewDeadline({ nodeId, periodMs }: Session): void {
+    this.#deadlines.set(nodeId, PERIODS * Math.max(periodMs, this.#periodMs()));
+  }
+
+  /** Returns the delay until the agent's next heartbeat, in milliseconds, and records the period in the session. */
+  nextHeartbeatMs(session: Session): number {
+    const periodMs = this.#periodMs();
+    session.periodMs = periodMs;
+    return periodMs - this.#options.random.below(Math.floor(periodMs * HEARTBEAT_JITTER) + 1);
+  }
+
+  /** Writes the node's status and description, unless the store is up to date. */
+  sync(nodeId: NodeId): void {
+    this.#writer.sync(nodeId);
+  }
+
+  /** Resolves when every pending write has been attempted once. */
+  flushed(): Promise<void> {
+    return this.#writer.tried();
+  }
+
+  /** Records a graceful shutdown of the node's daemon. The leader tracks the node from then on. */
+  markStopped(nodeId: NodeId): void {
+    this.#deadlines.delete(nodeId);
+    this.#markAbsent(nodeId, { reason: 'daemon-stopped' });
+  }
+
+  /** Makes one attempt to record that the nodes are looking for another manager, and stops writing. */
+  markDisconnected(nodeIds: readonly NodeId[]): Promise<void> {
+    for (const nodeId of nodeIds) this.#absences.set(nodeId, { reason: 'disconnected' });
+    // The local agent stopped just before the manager, so its status may not be written yet.
+    return this.#writer.writeOnce([...nodeIds, this.#options.nodeId]);
+  }
+
+  /** Stops tracking a node that this manager no longer owns. */
+  forget(nodeId: NodeId): void {
+    this.#deadlines.delete(nodeId);
+    this.#absences.delete(nodeId);
+  }
+
+  #onTimeout(nodeId: NodeId, missingNodes: number): void {
+    this.#options.onTimeout(nodeId);
+    this.#options.log.warn({ nodeId }, 'node lost');
+    this.#markAbsent(nodeId, { reason: 'heartbeat-timeout', missingNodes });
+  }
+
+  #markAbsent(nodeId: NodeId, absence: Absence): void {
+    this.#absences.set(nodeId, absence);
+    this.#writer.sync(nodeId);
+  }
+
+  #periodMs(): number {
+    return heartbeatPeriodMs(this.#options.view.cluster()?.Spec ?? {});
+  }
+
+  /** Returns the node as it should be stored, or `undefined` if it is up to date or this manager does not own it. */
+  #desiredNode(node: Node): Node | undefined {
+    const { sessions, nodeId: self, storeNow } = this.#options;
+    const session = sessions.get(node.ID);
+    if (session !== undefined) return withSession(node, session, self);
+    const absence = this.#absences.get(node.ID);
+    if (absence === undefined || node.Internal.Holder !== self) return undefined;
+    switch (absence.reason) {
+      case 'dispatcher-restarted':
+        return absent(node, 'unknown', LEADERSHIP_CHANGED);
+      case 'disconnected':
+        return absent(node, 'disconnected', FINDING_NEW_MANAGER);
+      case 'daemon-stopped':
+        return absent(node, 'disconnected', DAEMON_STOPPED);
+      case 'heartbeat-timeout':
+        return down(node, HEARTBEAT_FAILURE, { By: self, With: absence.missingNodes }, storeNow());
+    }
+  }
+}
+
+function withSession(node: Node, session: Session, Holder: NodeId): Node | undefined {
+  const Addr = session.address ?? node.Status.Addr;
+  const { DownSince: _downSince, Lost: _lost, ...internal } = node.Internal;
+  const desired: Node = {
+    ...node,
+    Description: session.description,
+    Status: { State: 'ready', ...(Addr === undefined ? {} : { Addr }) },
+    Internal: { ...internal, SessionID: session.id, BootID: session.bootId, Holder },
+  };
+  return equalCanonical(desired, node) ? undefined : desired;
+}

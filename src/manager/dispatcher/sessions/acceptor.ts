@@ -1,0 +1,193 @@
+import { type Instant, messageOf, type RucheError } from '../../../base/index.ts';
+import { levelRefusal, type Node, type NodeId, rucheVersionOf } from '../../../model/index.ts';
+import type { AgentMessage, Fence, ManagerConnection } from '../../../rpc/index.ts';
+import { managerError } from '../../errors.ts';
+import type { DispatcherOptions, Peer } from '../options.ts';
+import type { Session } from './session.ts';
+import type { SessionManager } from './session-manager.ts';
+
+/** The limit on agent connections, with or without a session. Each one uses about 20 KB. */
+export const MAX_CONNECTIONS = 12_000;
+
+/** How long a connection may take to open its session, in milliseconds. */
+export const OPEN_TIMEOUT_MS = 10_000;
+
+/** The limit on messages that arrive while a session is being opened. Agents wait for the response, but the network may duplicate a message. */
+const MAX_EARLY_MESSAGES = 8;
+
+/** The longest boot ID that is stored. The kernel's boot ID has 36 characters. */
+const MAX_BOOT_ID_LENGTH = 64;
+
+/** A node may open this many sessions in quick succession, as in Swarm. The limit keeps a flapping node from filling the Raft log. */
+const MAX_REGISTRATIONS = 3;
+
+/** A node's registration count is reset once it has opened no session for this many milliseconds. */
+const REGISTRATION_WINDOW_MS = 8_000;
+
+export const NO_CONTACT = 'this manager has no contact with a leader';
+
+type OpenRequest = Extract<AgentMessage, { kind: 'openSession' }>;
+
+/** The state of one accepted connection. */
+interface Client {
+  readonly connection: ManagerConnection;
+  readonly peer: Peer;
+  phase:
+    | { readonly kind: 'new' }
+    | { readonly kind: 'opening'; readonly earlyMessages: AgentMessage[] }
+    | { readonly kind: 'open'; readonly session: Session };
+  isClosed: boolean;
+}
+
+export interface ConnectionAcceptorOptions extends DispatcherOptions {
+  readonly sessionManager: SessionManager;
+  readonly isRunning: () => boolean;
+}
+
+/** Handles a connection until it has a session. It enforces limits, authorizes the node, and serves the requests of joining nodes. */
+export class ConnectionAcceptor {
+  readonly #options: ConnectionAcceptorOptions;
+  readonly #registrations = new Map<NodeId, { count: number; openedAt: Instant }>();
+  #connectionCount = 0;
+
+  constructor(options: ConnectionAcceptorOptions) {
+    this.#options = options;
+  }
+
+  accept(connection: ManagerConnection, peer: Peer): void {
+    const { clock, sessionManager, isRunning } = this.#options;
+    if (!isRunning() || this.#connectionCount >= MAX_CONNECTIONS) {
+      reject(connection, isRunning() ? 'too many agents are connected to this manager' : NO_CONTACT);
+      return;
+    }
+    this.#connectionCount++;
+    const client: Client = { connection, peer, phase: { kind: 'new' }, isClosed: false };
+    const cancelTimeout = clock.after(OPEN_TIMEOUT_MS, () => {
+      if (client.phase.kind !== 'open') reject(connection, `no session was opened within ${OPEN_TIMEOUT_MS} ms`);
+    });
+    connection.onMessage((message) => this.#onMessage(client, message));
+    connection.onClose(() => {
+      client.isClosed = true;
+      cancelTimeout();
+      this.#connectionCount--;
+      if (client.phase.kind === 'open') sessionManager.onClosed(client.phase.session);
+    });
+  }
+
+  resetRateLimit(nodeId: NodeId): void {
+    this.#registrations.delete(nodeId);
+  }
+
+  resetAllRateLimits(): void {
+    this.#registrations.clear();
+  }
+
+  #onMessage(client: Client, message: AgentMessage): void {
+    const { connection, phase } = client;
+    try {
+      if (phase.kind === 'open') this.#options.sessionManager.onMessage(phase.session, message);
+      else if (phase.kind === 'new') this.#onRequest(client, message);
+      else if (phase.earlyMessages.push(message) > MAX_EARLY_MESSAGES) reject(connection, 'session invalid');
+    } catch (error) {
+      this.#onError(client, message, error);
+    }
+  }
+
+  /** Handles a message on a connection without a session. A node that has joined opens its session on a new connection. */
+  #onRequest(client: Client, message: AgentMessage): void {
+    const { admission, log } = this.#options;
+    const { connection, peer } = client;
+    if (message.kind === 'openSession') void this.#handshake(client, message);
+    else if (message.kind === 'askTrust') connection.send(admission.trust());
+    else if (message.kind === 'join')
+      admission
+        .join(message, peer.address)
+        .then((response) => {
+          connection.send(response);
+          connection.close('the question is answered');
+        })
+        .catch((error: unknown) => {
+          log.error({ address: peer.address, error: messageOf(error) }, 'join not answered');
+          connection.close('the manager failed to answer: its log says why');
+        });
+    else reject(connection, 'session invalid');
+  }
+
+  async #handshake(client: Client, request: OpenRequest): Promise<void> {
+    const earlyMessages: AgentMessage[] = [];
+    client.phase = { kind: 'opening', earlyMessages };
+    // The node may have joined, or received assignments, through entries that this manager has not applied yet.
+    const [barrier] = await Promise.allSettled([this.#options.caughtUp()]);
+    if (client.isClosed) return;
+    if (barrier.status === 'rejected') {
+      reject(client.connection, NO_CONTACT);
+      return;
+    }
+    try {
+      const session = this.#openSession(client, request);
+      if (session === undefined) return;
+      client.phase = { kind: 'open', session };
+    } catch (error) {
+      this.#onError(client, request, error);
+      return;
+    }
+    for (const message of earlyMessages) this.#onMessage(client, message);
+  }
+
+  /** Returns the new session, or `undefined` after rejecting the connection. */
+  #openSession({ connection, peer }: Client, request: OpenRequest): Session | undefined {
+    const { view, fence, admission, sessionManager, isRunning } = this.#options;
+    const { nodeId, description } = request;
+    const deny = (error: RucheError): undefined => {
+      admission.refusals.note({ nodeId: peer.nodeId ?? nodeId, address: peer.address ?? '' }, error);
+      return reject(connection, error.message);
+    };
+    if (!isRunning()) return reject(connection, NO_CONTACT);
+    if (peer.nodeId !== undefined && peer.nodeId !== nodeId)
+      return deny(managerError('session-of-other', { nodeId: peer.nodeId, other: nodeId }));
+    const node = view.get('node', nodeId);
+    if (node === undefined) return reject(connection, `node ${nodeId} is not part of this swarm any more`, fence());
+    const versionError = levelRefusal(view.cluster()?.Internal, rucheVersionOf(description));
+    if (versionError !== undefined) return deny(versionError);
+    const bootId = request.bootId.slice(0, MAX_BOOT_ID_LENGTH);
+    if (this.#isDuplicateNode(node, bootId)) return deny(managerError('session-of-twin', { nodeId }));
+    if (!this.#allowRegistration(nodeId)) return deny(managerError('sessions-too-many', { nodeId }));
+    const address = request.address ?? peer.address;
+    return sessionManager.open(node, { connection, bootId, description, address }, peer.address);
+  }
+
+  /**
+   * Whether another machine with the same node ID has a session with another manager. A rebooted machine also has a new boot ID. Its
+   * previous manager accepts it immediately, and the other managers accept it once the old session has timed out.
+   */
+  #isDuplicateNode({ Internal: { Holder, BootID } }: Node, bootId: string): boolean {
+    return Holder !== undefined && Holder !== this.#options.nodeId && BootID !== undefined && BootID !== bootId;
+  }
+
+  /** Counts an attempt to open a session, and returns whether it is within the rate limit. */
+  #allowRegistration(nodeId: NodeId): boolean {
+    const now = this.#options.awakeNow();
+    const recent = this.#registrations.get(nodeId);
+    if (recent === undefined || now - recent.openedAt > REGISTRATION_WINDOW_MS) {
+      this.#registrations.set(nodeId, { count: 1, openedAt: now });
+      return true;
+    }
+    if (++recent.count > MAX_REGISTRATIONS) return false;
+    recent.openedAt = now;
+    return true;
+  }
+
+  /** Closes only the affected connection, so that a message from one node cannot crash the manager. */
+  #onError({ connection, phase }: Client, { kind }: AgentMessage, error: unknown): void {
+    const nodeId = phase.kind === 'open' ? phase.session.nodeId : undefined;
+    this.#options.log.error({ kind, nodeId, error: messageOf(error) }, 'message not handled');
+    connection.close(`the manager failed at a message of kind ${kind}: its log says why`);
+  }
+}
+
+/** Closes a connection with a reason. With a `fence`, it also tells the agent that its node was removed from the cluster. */
+function reject(connection: ManagerConnection, reason: string, fence?: Fence): undefined {
+  const removed = fence !== undefined;
+  connection.send({ kind: 'sessionEnded', reason, removed, ...(fence === undefined ? {} : { fence }) });
+  connection.close(reason);
+}

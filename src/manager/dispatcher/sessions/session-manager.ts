@@ -1,0 +1,157 @@
+import { type Node, type NodeId, newId } from '../../../model/index.ts';
+import type { AgentMessage } from '../../../rpc/index.ts';
+import type { AssignmentPublisher } from '../assignments/publisher.ts';
+import type { Withdrawals } from '../endpoints/drainer.ts';
+import type { LivenessTracker } from '../liveness/tracker.ts';
+import type { DispatcherOptions } from '../options.ts';
+import type { ClusterInfoPublisher } from './cluster-info.ts';
+import { Session, type SessionOptions } from './session.ts';
+import type { SessionTable } from './session-table.ts';
+import type { StatusIntake } from './status-updates.ts';
+
+const SUPERSEDED = 'a newer session of this node was opened';
+
+export interface SessionManagerOptions extends DispatcherOptions {
+  readonly sessions: SessionTable;
+  readonly liveness: LivenessTracker;
+  readonly assignments: AssignmentPublisher;
+  readonly clusterInfo: ClusterInfoPublisher;
+  readonly drainer: Withdrawals;
+  readonly statuses: StatusIntake;
+}
+
+/** Opens and closes agent sessions, and routes each agent message to the component that handles it. */
+export class SessionManager {
+  readonly #options: SessionManagerOptions;
+
+  constructor(options: SessionManagerOptions) {
+    this.#options = options;
+  }
+
+  /** Opens a session for an authorized node. It replaces the node's previous session. */
+  open(node: Node, details: Omit<SessionOptions, 'id' | 'nodeId'>, peerAddress: string | undefined): Session {
+    const { sessions, liveness, clusterInfo, random, log, partTasks, fence } = this.#options;
+    const nodeId = node.ID;
+    sessions.get(nodeId)?.end(SUPERSEDED, false);
+    const session = new Session({ ...details, id: newId(random), nodeId, partTasks });
+    sessions.set(session);
+    liveness.onSessionOpened(session);
+    log.info({ nodeId, sessionId: session.id, address: peerAddress }, 'session opened');
+    session.send({
+      kind: 'session',
+      version: 1,
+      sessionId: session.id,
+      epoch: fence().epoch,
+      heartbeatPeriodMs: liveness.nextHeartbeatMs(session),
+      ...clusterInfo.infoFor(node),
+    });
+    this.sendFullState(session, node);
+    liveness.sync(nodeId);
+    return session;
+  }
+
+  /** Sends the complete assignments, and starts draining the endpoints of the node's tasks that are due to stop. */
+  sendFullState(session: Session, node: Node): void {
+    this.#options.assignments.subscribe(session, node);
+    this.#options.drainer.noteOpened(session.nodeId);
+  }
+
+  onMessage(session: Session, message: AgentMessage): void {
+    const { liveness, assignments, drainer, statuses } = this.#options;
+    if (session.isEnded) return;
+    if (!('sessionId' in message) || message.sessionId !== session.id) {
+      this.close(session, 'session invalid');
+      return;
+    }
+    liveness.renewDeadline(session);
+    switch (message.kind) {
+      case 'heartbeat':
+        session.send({ kind: 'heartbeatAck', heartbeatPeriodMs: liveness.nextHeartbeatMs(session) });
+        return;
+      case 'description':
+        session.description = message.description;
+        liveness.sync(session.nodeId);
+        return;
+      case 'stopping':
+        this.onClosed(session);
+        liveness.markStopped(session.nodeId);
+        return;
+      case 'applied':
+        session.noteApplied(message.fence);
+        drainer.noteApplied(session);
+        return;
+      case 'needComplete':
+        assignments.onFullSyncRequest(session, message.request);
+        return;
+      case 'statuses':
+        if (!statuses.add({ ...message, session }))
+          this.close(session, 'more statuses than a session may send at once');
+        return;
+      case 'logs':
+      case 'logsEnded':
+        if (!session.logs.receive(message)) this.close(session, 'more output of a task than was asked for');
+    }
+  }
+
+  /** Reconciles the local session with the session that the store records for the node. */
+  onNodeChanged(before: Node | undefined, node: Node): void {
+    const { sessions, liveness, clusterInfo, nodeId: self } = this.#options;
+    const session = sessions.get(node.ID);
+    const { SessionID, Holder } = node.Internal;
+    if (session !== undefined) {
+      clusterInfo.onNodeChanged(session, before, node);
+      if (SessionID === session.id) {
+        session.isRegistered = true;
+        return;
+      }
+      // A session is superseded only by one that was registered after it. Otherwise the writer did not know about this session.
+      if (SessionID === undefined || !session.isRegistered) {
+        liveness.sync(node.ID);
+        return;
+      }
+    }
+    if (Holder !== undefined && Holder !== self) this.#release(node.ID, SUPERSEDED);
+    else if (node.Status.State === 'down') sessions.giveUp(node.ID);
+  }
+
+  onNodeRemoved(nodeId: NodeId): void {
+    const { sessions, fence } = this.#options;
+    sessions.get(nodeId)?.end(`node ${nodeId} was removed from the swarm`, true, fence());
+    this.#release(nodeId, '');
+  }
+
+  /** Closes the node's session, if it has one, and fails the callers that are waiting for it to reconnect. */
+  evict(nodeId: NodeId, reason: string): void {
+    const { sessions } = this.#options;
+    const session = sessions.get(nodeId);
+    if (session !== undefined) this.close(session, reason);
+    sessions.giveUp(nodeId);
+  }
+
+  close(session: Session, reason: string): void {
+    session.end(reason, false);
+    this.onClosed(session);
+  }
+
+  closeAll(reason: string): void {
+    const { sessions } = this.#options;
+    for (const session of sessions.values()) session.end(reason, false);
+    sessions.clear();
+  }
+
+  /** Cleans up after a session. The node's heartbeat deadline keeps running, so the node has time to reconnect. */
+  onClosed(session: Session): void {
+    const { sessions, assignments, drainer } = this.#options;
+    session.noteClosed();
+    assignments.unsubscribe(session);
+    if (sessions.get(session.nodeId) !== session) return;
+    sessions.delete(session.nodeId);
+    drainer.noteLost(session.nodeId);
+  }
+
+  /** Gives up ownership of a node. */
+  #release(nodeId: NodeId, reason: string): void {
+    this.evict(nodeId, reason);
+    this.#options.liveness.forget(nodeId);
+  }
+}
