@@ -76,14 +76,22 @@ export type { InternalMeta, Meta, ObjectVersion, Timestamp } from './meta.ts';
 export { checkDnsName, checkSecretName, nameKey, randomName, taskDisplayName } from './names.ts';
 export { nearestName } from './nearest.ts';
 export {
-  addressBits,
   askedByNode,
-  type Cidr,
-  cidrContains,
+  type Family,
+  formatAddress,
+  formatIpv4,
+  formatPrefix,
   hasOwnNameServer,
+  type IpAddress,
+  isCidr,
   isLoopbackAddress,
-  parseCidr,
+  overlaps,
+  type Prefix,
+  parseAddress,
+  parsePrefix,
   peerOf,
+  prefixContains,
+  sizeOf,
 } from './network/address.ts';
 export { macOf } from './network/mac.ts';
 export {
@@ -107,18 +115,6 @@ export {
   type TaskInNetwork,
   USUAL_DATA_PATH_MTU,
 } from './network/network-record.ts';
-export {
-  type Family,
-  formatAddress,
-  formatIpv4,
-  formatPrefix,
-  type IpAddress,
-  overlaps,
-  type Prefix,
-  parseAddress,
-  parsePrefix,
-  sizeOf,
-} from './network/prefix.ts';
 export {
   ADDRESS_REST_MS,
   chosenVxlanIds,

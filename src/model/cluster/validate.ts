@@ -2,8 +2,7 @@ import { RucheError } from '../../base/index.ts';
 import { formatDuration } from '../duration.ts';
 import { modelError } from '../errors.ts';
 import { canonical } from '../json/canonical.ts';
-import { parseCidr } from '../network/address.ts';
-import { parsePrefix } from '../network/prefix.ts';
+import { parsePrefix } from '../network/address.ts';
 import { specialMeaning } from '../network/special-ranges.ts';
 import { isAvailability } from '../node/validate.ts';
 import { DEFAULT_SUBNET_SIZE, type SwarmInitRequest, type SwarmSpec, swarmSpecSchema } from './cluster.ts';
@@ -100,12 +99,11 @@ export function checkInitRequest(request: SwarmInitRequest): void {
 function checkAddressPools(pools: readonly string[], subnetSize: number): void {
   const size = subnetSize === 0 ? DEFAULT_SUBNET_SIZE : subnetSize;
   for (const pool of pools) {
-    const cidr = parseCidr(pool);
-    if (cidr === undefined) throw modelError('address-pool-invalid', { pool });
-    if (size > MAX_SUBNET_SIZE) throw modelError('subnet-size-invalid', { size });
-    if (cidr.prefixLength > size) throw modelError('address-pool-too-small', { pool, size });
     const prefix = parsePrefix(pool);
-    const meaning = prefix && specialMeaning(prefix);
+    if (prefix === undefined) throw modelError('address-pool-invalid', { pool });
+    if (size > MAX_SUBNET_SIZE) throw modelError('subnet-size-invalid', { size });
+    if (prefix.length > size) throw modelError('address-pool-too-small', { pool, size });
+    const meaning = specialMeaning(prefix);
     if (meaning !== undefined) throw modelError('never-works', { what: `default address pool ${pool} ${meaning}` });
   }
 }

@@ -1,20 +1,36 @@
 import { describe, expect, test } from 'vitest';
-import { acceptNetworkSpec, addressBits, cidrContains, parseCidr } from '../index.ts';
+import { SeededRandom } from '../../base/index.ts';
+import {
+  acceptNetworkSpec,
+  formatAddress,
+  formatPrefix,
+  isCidr,
+  overlaps,
+  parseAddress,
+  parsePrefix,
+  peerOf,
+  prefixContains,
+  sizeOf,
+} from '../index.ts';
 
 describe('addresses', () => {
   test.each([
-    ['10.1.2.3', '00001010000000010000001000000011'],
-    ['::', '0'.repeat(128)],
-    ['::1', `${'0'.repeat(127)}1`],
-    ['1::', `${'0'.repeat(15)}1${'0'.repeat(112)}`],
-    ['::ffff:1.2.3.4', `${'0'.repeat(80)}${'1'.repeat(16)}00000001000000100000001100000100`],
-  ])('%s', (address, bits) => expect(addressBits(address)).toBe(bits));
+    ['10.1.2.3', 4, 0x0a010203n],
+    ['::', 6, 0n],
+    ['::1', 6, 1n],
+    ['1::', 6, 1n << 112n],
+    ['::ffff:1.2.3.4', 6, 0xffff_01020304n],
+    ['::1.2.3.4', 6, 0x01020304n],
+  ])('%s', (address, family, value) => expect(parseAddress(address)).toEqual({ family, value }));
 
   test.each([
     '',
     '1.2.3',
     '1.2.3.256',
     '01.2.3.4',
+    '0x1.2.3.4',
+    '16909060',
+    '::ffff:01.2.3.4',
     '1:2',
     ':::',
     '1::2::3',
@@ -22,17 +38,76 @@ describe('addresses', () => {
     'fe80::1%eth0',
     '1:2:3:4:5:6:7:8:9',
     'g::',
-  ])('%j is none', (text) => expect(addressBits(text)).toBeUndefined());
+  ])('%j is none', (text) => expect(parseAddress(text)).toBeUndefined());
 
   test('lie in subnets', () => {
-    const subnet = parseCidr('10.40.0.5/24');
-    expect(subnet?.prefixLength).toBe(24);
-    const holds = (address: string) => subnet !== undefined && cidrContains(subnet, addressBits(address) ?? '');
+    const subnet = parsePrefix('10.40.0.5/24');
+    expect(subnet?.length).toBe(24);
+    const holds = (address: string) => prefixContains(subnet, parseAddress(address));
     expect([holds('10.40.0.9'), holds('10.41.0.9'), holds('::1')]).toEqual([true, false, false]);
     for (const text of ['x', '10.0.0.0', '10.0.0.0/33', '10.0.0.0/-1', 'fd00::/200', '10.0.0.0/8/8', '10.0.0.0/08']) {
-      expect(parseCidr(text)).toBeUndefined();
+      expect(parsePrefix(text)).toBeUndefined();
+      expect(isCidr(text)).toBe(false);
     }
+    expect(['10.0.0.1/32', '0.0.0.0/0', 'fd00::1/128'].every(isCidr)).toBe(true);
   });
+});
+
+const prefix = (text: string) => {
+  const parsed = parsePrefix(text);
+  if (parsed === undefined) throw new Error(`${text} is a prefix`);
+  return parsed;
+};
+
+test.each([
+  ['10.0.1.2', '10.0.1.2'],
+  ['255.255.255.255', '255.255.255.255'],
+  ['::', '::'],
+  ['::1', '::1'],
+  ['fd00:0:0:1:0:0:0:5', 'fd00:0:0:1::5'],
+  ['2001:db8:0:1:1:1:1:1', '2001:db8:0:1:1:1:1:1'],
+  ['1:0:0:2:0:0:0:0', '1:0:0:2::'],
+  ['FD00::A', 'fd00::a'],
+])('%s is written %s', (sent, shown) => {
+  const address = parseAddress(sent);
+  expect(address && formatAddress(address)).toBe(shown);
+});
+
+test('any address is read as it was written', () => {
+  const random = new SeededRandom(1);
+  for (let round = 0; round < 2_000; round++) {
+    let value = 0n;
+    for (let group = 0; group < 8; group++)
+      value = (value << 16n) | BigInt(random.below(2) === 0 ? 0 : random.below(65_536));
+    const address = { family: 6, value } as const;
+    expect(parseAddress(formatAddress(address))).toEqual(address);
+  }
+});
+
+test('bits of a host are dropped', () => {
+  expect(formatPrefix(prefix('10.40.0.5/24'))).toBe('10.40.0.0/24');
+  expect(formatPrefix(prefix('fd00:1::5/64'))).toBe('fd00:1::/64');
+  expect([sizeOf(prefix('10.0.0.0/24')), sizeOf(prefix('10.0.0.0/0'))]).toEqual([256n, 2n ** 32n]);
+  expect(parsePrefix('x')).toBeUndefined();
+});
+
+test.each([
+  ['10.0.0.0/8', '10.0.1.0/24', true],
+  ['10.0.1.0/24', '10.0.0.0/8', true],
+  ['10.0.1.0/24', '10.0.2.0/24', false],
+  ['10.0.0.0/24', '10.0.0.255/32', true],
+  ['::/0', '10.0.0.0/8', false],
+  ['fd00::/64', 'fd00::1/128', true],
+])('%s and %s overlap: %s', (a, b, expected) => {
+  expect(overlaps(prefix(a), prefix(b))).toBe(expected);
+  expect(overlaps(prefix(b), prefix(a))).toBe(expected);
+});
+
+test('identifies a peer by its IPv4 address or its IPv6 /64', () => {
+  expect(peerOf('::ffff:10.0.0.1')).toBe(peerOf('10.0.0.1'));
+  expect(peerOf('10.0.0.2')).not.toBe(peerOf('10.0.0.1'));
+  expect(peerOf('fe80::1%eth0')).toBe(peerOf('fe80::2'));
+  expect(peerOf('fd00:0:0:1::1')).not.toBe(peerOf('fd00::1'));
 });
 
 test('a network is stored without what only its creation needs', () => {

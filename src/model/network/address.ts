@@ -1,82 +1,103 @@
-/** The bits of each number that an IPv4 address is made of, by its text: looked up, for managers read addresses all the time. */
-const octets: ReadonlyMap<string, string> = new Map(
-  Array.from({ length: 256 }, (_, octet) => [String(octet), octet.toString(2).padStart(8, '0')]),
-);
+import ipaddr from 'ipaddr.js';
 
-/** The bits of an IP address as text, 32 or 128 of them; `undefined` when the text is no address. Zones are not addresses. */
-export function addressBits(address: string): string | undefined {
-  return address.includes(':') ? bitsOf6(address) : bitsOf4(address);
+export type Family = 4 | 6;
+
+/** An IP address as a number. */
+export interface IpAddress {
+  readonly family: Family;
+  readonly value: bigint;
 }
 
-/** A subnet in CIDR form as Go's ParseCIDR reads it: the address may have host bits. */
-export interface Cidr {
-  readonly bits: string;
-  readonly prefixLength: number;
+/** A block of addresses: `base` is its first one, `length` counts the leading bits that all share. */
+export interface Prefix {
+  readonly family: Family;
+  readonly base: bigint;
+  readonly length: number;
 }
 
-export function parseCidr(text: string): Cidr | undefined {
-  const [address = '', length = '', ...rest] = text.split('/');
-  const bits = addressBits(address);
-  if (bits === undefined || rest.length > 0 || !/^(0|[1-9]\d{0,2})$/.test(length)) return undefined;
-  const prefixLength = Number(length);
-  return prefixLength > bits.length ? undefined : { bits, prefixLength };
-}
+const BITS: Readonly<Record<Family, number>> = { 4: 32, 6: 128 };
 
-/** Whether an address lies in a subnet. */
-export function cidrContains(cidr: Cidr, bits: string): boolean {
-  return bits.length === cidr.bits.length && bits.slice(0, cidr.prefixLength) === cidr.bits.slice(0, cidr.prefixLength);
-}
+// ipaddr.js also accepts octal, hexadecimal and short IPv4 forms, and zones. Go rejects them, and so do these patterns.
+const OCTET = '(?:25[0-5]|2[0-4]\\d|1\\d\\d|[1-9]?\\d)';
+const IPV4 = new RegExp(`^(?:${OCTET}\\.){3}${OCTET}$`);
+const IPV4_CIDR = new RegExp(`^(?:${OCTET}\\.){3}${OCTET}/(?:3[0-2]|[12]?\\d)$`);
+const IPV6_CHARACTERS = /^[0-9a-f:]{2,41}$/i;
+const CIDR = /^([^/]+)\/(0|[1-9]\d{0,2})$/;
 
-function bitsOf4(address: string): string | undefined {
-  const parts = address.split('.');
-  if (parts.length !== 4) return undefined;
-  let bits = '';
-  for (const part of parts) {
-    const octet = octets.get(part);
-    if (octet === undefined) return undefined;
-    bits += octet;
+/** Parses an IP address as strictly as Go's `net.ParseIP`. Returns `undefined` if it is invalid. */
+export function parseAddress(text: string): IpAddress | undefined {
+  if (IPV4.test(text)) {
+    const value = ipaddr.IPv4.parse(text).octets.reduce((sum, octet) => sum * 256 + octet, 0);
+    return { family: 4, value: BigInt(value) };
   }
-  return bits;
+  // An embedded IPv4 address is parsed separately, because ipaddr.js would read `::1.2.3.4` as `::ffff:1.2.3.4`.
+  const tailAt = text.lastIndexOf(':') + 1;
+  const embedded = IPV4.test(text.slice(tailAt)) ? parseAddress(text.slice(tailAt)) : undefined;
+  const hex = embedded === undefined ? text : `${text.slice(0, tailAt)}0:0`;
+  if (!IPV6_CHARACTERS.test(hex) || !ipaddr.IPv6.isValid(hex)) return undefined;
+  const value = ipaddr.IPv6.parse(hex).parts.reduce((sum, part) => (sum << 16n) | BigInt(part), 0n);
+  return { family: 6, value: value | (embedded?.value ?? 0n) };
 }
 
-function bitsOf6(address: string): string | undefined {
-  const halves = address.split('::');
-  // An IPv4 address may only end the whole.
-  if (halves.length > 2 || (halves.length === 2 && halves[0]?.includes('.'))) return undefined;
-  const groups = halves.map(groupsOf);
-  const [head, tail] = groups;
-  if (head === undefined || groups.some((half) => half === undefined)) return undefined;
-  if (tail === undefined) return head.length === 8 ? join(head) : undefined;
-  const missing = 8 - head.length - tail.length;
-  return missing < 1 ? undefined : join([...head, ...new Array<number>(missing).fill(0), ...tail]);
+/** Parses CIDR notation as Go's `net.ParseCIDR` does, and clears the host bits. Returns `undefined` if it is invalid. */
+export function parsePrefix(text: string): Prefix | undefined {
+  const [, host = '', length] = CIDR.exec(text) ?? [];
+  const address = parseAddress(host);
+  return address && prefixOf(address, Number(length));
 }
 
-function groupsOf(half: string): readonly number[] | undefined {
-  if (half === '') return [];
-  const groups: number[] = [];
-  const parts = half.split(':');
-  for (const [at, part] of parts.entries()) {
-    const embedded = at === parts.length - 1 && part.includes('.') ? bitsOf4(part) : undefined;
-    if (embedded !== undefined)
-      groups.push(Number.parseInt(embedded.slice(0, 16), 2), Number.parseInt(embedded.slice(16), 2));
-    else if (/^[0-9a-f]{1,4}$/i.test(part)) groups.push(Number.parseInt(part, 16));
-    else return undefined;
-  }
-  return groups;
+/** Whether `parsePrefix` accepts the text. Much faster for IPv4, because agents validate every address that they receive. */
+export function isCidr(text: string): boolean {
+  return IPV4_CIDR.test(text) || parsePrefix(text) !== undefined;
 }
 
-function join(groups: readonly number[]): string | undefined {
-  return groups.length === 8 ? groups.map((group) => group.toString(2).padStart(16, '0')).join('') : undefined;
+/** The prefix of this length that contains the address, or `undefined` if the length is too large for the address family. */
+export function prefixOf({ family, value }: IpAddress, length: number): Prefix | undefined {
+  if (length > BITS[family]) return undefined;
+  const hostBits = BigInt(BITS[family] - length);
+  return { family, base: (value >> hostBits) << hostBits, length };
 }
 
-/** `::ffff:0:0/96`: IPv4 as a socket for both shows it. */
-const MAPPED = `${'0'.repeat(80)}${'1'.repeat(16)}`;
+/** Whether the address is in the prefix. False if either is `undefined`. */
+export function prefixContains(prefix: Prefix | undefined, address: IpAddress | undefined): boolean {
+  return (
+    prefix !== undefined && address?.family === prefix.family && prefixOf(address, prefix.length)?.base === prefix.base
+  );
+}
 
-/** What counts as one address: a host has at least a /64 of IPv6 to try from. */
+/** How many addresses a block has. */
+export function sizeOf({ family, length }: Prefix): bigint {
+  return 1n << BigInt(BITS[family] - length);
+}
+
+/** Whether two blocks have an address in common. */
+export function overlaps(a: Prefix, b: Prefix): boolean {
+  return a.family === b.family && a.base < b.base + sizeOf(b) && b.base < a.base + sizeOf(a);
+}
+
+export function formatPrefix({ family, base, length }: Prefix): string {
+  return `${formatAddress({ family, value: base })}/${length}`;
+}
+
+/** Formats IPv4 in dotted decimal and IPv6 as RFC 5952 recommends. */
+export function formatAddress({ family, value }: IpAddress): string {
+  if (family === 4) return formatIpv4(Number(value));
+  const parts = Array.from({ length: 8 }, (_, index) => Number((value >> BigInt(112 - 16 * index)) & 0xffffn));
+  return new ipaddr.IPv6(parts).toRFC5952String();
+}
+
+/** Avoids ipaddr.js, because the allocator calls this for every address that it assigns. */
+export function formatIpv4(value: number): string {
+  return `${value >>> 24}.${(value >>> 16) & 255}.${(value >>> 8) & 255}.${value & 255}`;
+}
+
+/** The key by which a remote address is rate-limited: its IPv4 address, or its IPv6 /64, because one host controls at least that much. */
 export function peerOf(address: string): string {
-  const bits = addressBits(address.replace(/%.*$/, ''));
-  if (bits === undefined) return address;
-  return bits.startsWith(MAPPED) ? bits.slice(MAPPED.length) : bits.slice(0, 64);
+  const parsed = parseAddress(address.replace(/%.*$/, ''));
+  if (parsed === undefined) return address;
+  // A dual-stack socket reports IPv4 peers in ::ffff:0:0/96.
+  const isIpv4 = parsed.family === 4 || parsed.value >> 32n === 0xffffn;
+  return isIpv4 ? formatIpv4(Number(parsed.value & 0xffff_ffffn)) : (parsed.value >> 64n).toString(16);
 }
 
 /** Whether it is the asker's own, in whichever network namespace that is. */
@@ -89,12 +110,9 @@ export function isLoopbackAddress(address: string): boolean {
  * server, so the container asks all of them by itself.
  */
 export function hasOwnNameServer(nameServers: readonly string[], subnets: readonly string[]): boolean {
-  if (nameServers.length === 0) return false;
-  const own = subnets.flatMap((subnet) => parseCidr(subnet) ?? []);
-  return nameServers.some((server) => {
-    const bits = addressBits(server);
-    return bits !== undefined && own.some((subnet) => cidrContains(subnet, bits));
-  });
+  return nameServers.some((server) =>
+    subnets.some((subnet) => prefixContains(parsePrefix(subnet), parseAddress(server))),
+  );
 }
 
 /**

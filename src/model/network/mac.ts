@@ -1,4 +1,4 @@
-import { parseAddress } from './prefix.ts';
+import { parseAddress } from './address.ts';
 
 /**
  * The MAC of whoever has these addresses: every node computes it, and none has to ask. Of the last 32 bits of the first IPv4 address, else of

@@ -1,4 +1,4 @@
-import { formatPrefix, overlaps, type Prefix, parsePrefix } from './prefix.ts';
+import { formatPrefix, overlaps, type Prefix, parsePrefix } from './address.ts';
 
 /** Blocks whose addresses mean something else to every kernel, so that nothing could be sent to them (RFC 6890). */
 const special = (

@@ -1,9 +1,8 @@
 import { modelError } from '../errors.ts';
 import { canonical } from '../json/canonical.ts';
 import { checkDnsName } from '../names.ts';
-import { addressBits, type Cidr, cidrContains, parseCidr } from './address.ts';
+import { formatPrefix, overlaps, type Prefix, parseAddress, parsePrefix, prefixContains, sizeOf } from './address.ts';
 import { type NetworkSpec, networkCreateSchema } from './network.ts';
-import { formatPrefix, overlaps, type Prefix, parseAddress, parsePrefix, sizeOf } from './prefix.ts';
 import { chosenVxlanIds, isClusterWide, MTU_OPTION, MTUS } from './rules.ts';
 import { specialMeaning } from './special-ranges.ts';
 
@@ -24,7 +23,7 @@ export function acceptNetworkSpec(
   if (driver === 'overlay' && sent.Scope === 'local') throw modelError('network-scope-downgrade');
   if (sent.Ingress === true && driver !== 'overlay') throw modelError('ingress-not-global');
   for (const { Subnet: subnet = '' } of sent.IPAM?.Config ?? []) {
-    if (subnet !== '' && parseCidr(subnet) === undefined) throw modelError('subnet-invalid', { subnet });
+    if (subnet !== '' && parsePrefix(subnet) === undefined) throw modelError('subnet-invalid', { subnet });
   }
   checkDnsName(sent.Name);
   const ipamDriver = sent.IPAM?.Driver ?? '';
@@ -68,7 +67,7 @@ export function checkPossible(spec: NetworkSpec): void {
   });
   for (const { Subnet = '', AuxiliaryAddresses = {} } of spec.IPAM?.Config ?? [])
     for (const [name, address] of Object.entries(AuxiliaryAddresses))
-      if (!holds(parseCidr(Subnet), addressBits(address) ?? ''))
+      if (!prefixContains(parsePrefix(Subnet), parseAddress(address)))
         never(`the auxiliary address ${name}=${address} is none of subnet ${JSON.stringify(Subnet)}`);
   for (const pool of spec.IPAM?.Config ?? []) checkWithin(pool);
   checkMtu(spec.Options?.[MTU_OPTION], spec.EnableIPv6 === true || subnets.some(({ family }) => family === 6));
@@ -112,21 +111,17 @@ export function segmentsOf(subnets: readonly Prefix[]): number {
 }
 
 function checkPool(subnet: string, range: string, gateway: string): void {
-  const cidr = parseCidr(subnet);
+  const cidr = parsePrefix(subnet);
   if (range !== '') {
-    const inner = parseCidr(range);
-    if (inner === undefined) throw modelError('ip-range-invalid', { range });
-    if (!holds(cidr, inner.bits)) throw modelError('ip-range-outside', { subnet, range });
+    if (parsePrefix(range) === undefined) throw modelError('ip-range-invalid', { range });
+    if (!prefixContains(cidr, parseAddress(range.split('/', 1)[0] ?? '')))
+      throw modelError('ip-range-outside', { subnet, range });
   }
   if (gateway !== '') {
-    const bits = addressBits(gateway);
-    if (bits === undefined) throw modelError('gateway-invalid', { gateway });
-    if (!holds(cidr, bits)) throw modelError('gateway-outside', { subnet, gateway });
+    const address = parseAddress(gateway);
+    if (address === undefined) throw modelError('gateway-invalid', { gateway });
+    if (!prefixContains(cidr, address)) throw modelError('gateway-outside', { subnet, gateway });
   }
-}
-
-function holds(cidr: Cidr | undefined, bits: string): boolean {
-  return cidr !== undefined && cidrContains(cidr, bits);
 }
 
 export function canonicalNetworkSpec(spec: NetworkSpec, apiMinor?: number): NetworkSpec {

@@ -1,5 +1,5 @@
 import { modelError } from '../errors.ts';
-import { addressBits } from '../network/address.ts';
+import { parseAddress, prefixContains, prefixOf } from '../network/address.ts';
 import type { Node } from './node.ts';
 
 /** One placement constraint: `key == value` or `key != value`. */
@@ -69,12 +69,11 @@ function sameText(a: string, b: string): boolean {
 }
 
 function matchesAddress(address: string, wanted: string, isEqual: boolean): boolean {
-  const own = addressBits(address);
+  const own = parseAddress(address);
   const [base = '', length] = wanted.split('/');
-  const other = addressBits(base);
+  const other = parseAddress(base);
   if (own === undefined || other === undefined) return false;
-  if (length === undefined) return (own === other) === isEqual;
-  if (!/^\d{1,3}$/.test(length) || Number(length) > other.length) return false;
-  const isInside = own.length === other.length && own.slice(0, Number(length)) === other.slice(0, Number(length));
-  return isInside === isEqual;
+  if (length === undefined) return (own.family === other.family && own.value === other.value) === isEqual;
+  const subnet = /^\d{1,3}$/.test(length) ? prefixOf(other, Number(length)) : undefined;
+  return subnet !== undefined && prefixContains(subnet, own) === isEqual;
 }

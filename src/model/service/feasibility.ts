@@ -1,5 +1,5 @@
 import { modelError } from '../errors.ts';
-import { addressBits } from '../network/address.ts';
+import { parseAddress } from '../network/address.ts';
 import type { ContainerSpec, Healthcheck, ResourceRequirements } from './container-spec.ts';
 import type { ServiceSpec } from './service-spec.ts';
 
@@ -92,7 +92,7 @@ function checkContainer(container: ContainerSpec): void {
   if (container.Isolation !== undefined)
     never(`ContainerSpec: isolation ${container.Isolation} exists on Windows only`);
   for (const address of container.DNSConfig?.Nameservers ?? []) {
-    if (addressBits(address) === undefined) never(`ContainerSpec: name server ${address} is not an IP address`);
+    if (parseAddress(address) === undefined) never(`ContainerSpec: name server ${address} is not an IP address`);
   }
   for (const key of Object.keys(container.Sysctls ?? {})) {
     if (!/^(net|fs\.mqueue|kernel\.(shm|msg|sem|domainname))[._/a-z0-9-]*$/i.test(key)) {

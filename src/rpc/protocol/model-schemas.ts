@@ -3,6 +3,7 @@ import {
   balances,
   type ContainerId,
   type EndpointSpec,
+  isCidr,
   isTunnelPublicKey,
   meshModes,
   type NetworkFact,
@@ -12,7 +13,6 @@ import {
   nodeDescriptionSchema,
   type Payload,
   type PortConfig,
-  parseCidr,
   parseTimestamp,
   portConfigSchema,
   type ServiceId,
@@ -56,7 +56,7 @@ export const shortText = string({ maxLength: MAX_TEXT_CHARACTERS });
 
 /** API clients reject a whole response if one timestamp in it is invalid. */
 const timestamp = formatted('an RFC 3339 timestamp', (value) => parseTimestamp(value) !== undefined);
-const cidr = formatted('an address in CIDR notation', (value) => parseCidr(value) !== undefined);
+const cidr = formatted('an address in CIDR notation', isCidr);
 /** Other nodes pass these keys to their kernels. */
 const tunnelKeys = list(
   object({ Slot: oneOf(0, 1), PublicKey: formatted('a WireGuard public key', isTunnelPublicKey) }),

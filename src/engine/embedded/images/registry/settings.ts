@@ -1,4 +1,5 @@
-import { BlockList, isIP } from 'node:net';
+import { isIP } from 'node:net';
+import { parseAddress, parsePrefix, prefixContains } from '../../../../model/index.ts';
 import { DEFAULT_DOMAIN } from '../reference.ts';
 
 /** How registries are reached. Hosts are written as in image names: `registry.local:5000`. */
@@ -78,15 +79,7 @@ function isLoopback(hostname: string): boolean {
 }
 
 function isInNetwork(name: string, network: string): boolean {
-  const [address = '', prefix = ''] = network.split('/');
-  const family = isIP(address);
-  const host = name.replace(/^\[|\]$/g, '');
-  const isNetwork = family !== 0 && /^\d{1,3}$/.test(prefix) && Number(prefix) <= (family === 4 ? 32 : 128);
-  if (!isNetwork || isIP(host) !== family) return false;
-  const list = new BlockList();
-  const kind = family === 4 ? 'ipv4' : 'ipv6';
-  list.addSubnet(address, Number(prefix), kind);
-  return list.check(host, kind);
+  return prefixContains(parsePrefix(network), parseAddress(name.replace(/^\[|\]$/g, '')));
 }
 
 function exempts(exception: string, url: URL): boolean {
