@@ -138,14 +138,9 @@ describe.each(engineKinds)('the docker CLI on the %s engine', (engine) => {
   });
 
   test('a killed container is replaced in its slot', async () => {
-    const victim = (await docker('ps', '-q', '--no-trunc')).split('\n')[0] ?? '';
-    await docker('service', 'update', '--detach', '--restart-delay', '0s', 'web');
-    await until(
-      'the update is through',
-      async () => (await docker('service', 'ls', '--format', '{{.Replicas}}')) === '2/2',
-    );
-    const now = (await docker('ps', '-q', '--no-trunc')).split('\n');
-    const target = now.includes(victim) ? victim : (now[0] ?? '');
+    // This update replaces the tasks. The command returns when it has converged, so that the kill is the only cause left.
+    await docker('service', 'update', '--quiet', '--restart-delay', '0s', '--update-monitor', '1s', 'web');
+    const [target = ''] = (await docker('ps', '-q', '--no-trunc')).split('\n');
     // A container is named SERVICE.SLOT.TASK.
     const containers = async () =>
       (await docker('ps', '--no-trunc', '--format', '{{.Names}} {{.ID}}')).split('\n').sort();
