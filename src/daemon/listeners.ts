@@ -1,12 +1,21 @@
+import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
+import { dirname, resolve as resolvePath } from 'node:path';
 import { type ApiListener, secureListener } from '../api/index.ts';
 import { messageOf } from '../base/index.ts';
 import { splitAddress } from '../node/index.ts';
 import type { Configuration } from './configuration.ts';
+import type { Log } from './log.ts';
+import { isRoot } from './process.ts';
 import { daemonError } from './errors.ts';
 
+/** Returns the Unix socket and the TCP addresses on which the API listens. It validates them but does not bind them. */
+export async function apiListeners(configuration: Configuration, log: Log): Promise<ApiListener[]> {
+  return [await socketListener(configuration, log), ...(await tcpListeners(configuration))];
+}
+
 /** The addresses that the configuration asks for, with their certificates read. Refuses what would not be safe to serve. */
-export async function tcpListeners(configuration: Configuration): Promise<ApiListener[]> {
+async function tcpListeners(configuration: Configuration): Promise<ApiListener[]> {
   const { listen, tlsVerify, insecureLoopback } = configuration;
   if (listen.length === 0) return [];
   const tls = tlsVerify ? { tls: await readTls(configuration) } : {};
@@ -26,4 +35,23 @@ async function readTls({ tlsCa, tlsCert, tlsKey }: Configuration): Promise<{ ca:
     }
   };
   return { ca: await read('tlsCa', tlsCa), cert: await read('tlsCert', tlsCert), key: await read('tlsKey', tlsKey) };
+}
+
+/** The default group may not be there yet; one that was asked for must be. */
+async function socketListener({ socket, group, runDirectory }: Configuration, log: Log): Promise<ApiListener> {
+  requireDirectoryOf(socket, runDirectory);
+  const groups = await readFile('/etc/group', 'utf8');
+  const isThere = groups.split('\n').some((line) => line.startsWith(`${group}:`));
+  // Only root may give a socket to a group that it is not in itself.
+  if (!isRoot && group === 'ruche') return { kind: 'unix', path: socket };
+  if (isThere || group !== 'ruche') return { kind: 'unix', path: socket, group };
+  log.info({ group }, 'no such group: only root may use the socket; groupadd --system ruche, then restart');
+  return { kind: 'unix', path: socket };
+}
+
+/** The run directory is made by the daemon, those above it too; any other must be there. */
+function requireDirectoryOf(socket: string, runDirectory: string): void {
+  const directory = dirname(resolvePath(socket));
+  if (existsSync(directory) || `${resolvePath(runDirectory)}/`.startsWith(`${directory}/`)) return;
+  throw daemonError('socket-directory-missing', { path: socket, directory });
 }

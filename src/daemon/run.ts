@@ -1,30 +1,16 @@
 import { existsSync } from 'node:fs';
-import { readFile, realpath } from 'node:fs/promises';
+import { realpath } from 'node:fs/promises';
 import { release } from 'node:os';
-import { dirname, resolve as resolvePath } from 'node:path';
-import { type Api, type ApiListener, createApi, refuseUnusable, type SwarmMembership } from '../api/index.ts';
-import { messageOf } from '../base/index.ts';
-import {
-  backupPort,
-  type EngineContext,
-  lockState,
-  makeDirectory,
-  type NodeEngine,
-  openDocker,
-  openEmbedded,
-  requireKnownLevel,
-  requireSameEngine,
-  SwarmNode,
-  splitAddressOrPort,
-} from '../node/index.ts';
-import { execOutput } from '../os/index.ts';
+import { type ApiListener, createApi, type EngineInfoPort, refuseUnusable, type SwarmMembership } from '../api/index.ts';
+import { backupPort, lockState, makeDirectory, type NodeEngine, openDocker, openEmbedded, requireKnownLevel, requireSameEngine, SwarmNode, splitAddressOrPort } from '../node/index.ts';
 import type { Configuration } from './configuration.ts';
-import { daemonError } from './errors.ts';
-import { tcpListeners } from './listeners.ts';
+import { apiListeners } from './listeners.ts';
 import { createLog, type Log } from './log.ts';
 import { Measures } from './metrics/measures.ts';
 import { DaemonWatch } from './metrics/watch.ts';
+import { exitOnFatal, isRoot, Shutdown, tellReady, untilSignal } from './process.ts';
 import { systemEnvironment } from './system.ts';
+import { daemonError } from './errors.ts';
 
 export interface RunOptions {
   readonly version: string;
@@ -39,86 +25,49 @@ export interface ReadyReport {
   readonly membership: SwarmMembership;
 }
 
-const isRoot = process.getuid?.() === 0;
-
-/** All parts together; init systems send SIGKILL after 90 s. */
-const STOP_TIMEOUT_MS = 30_000;
-
-/** A part of the daemon that was started, and what ends it. */
-interface Started {
-  readonly what: string;
-  readonly stop: () => Promise<void>;
-}
-
-/**
- * Runs the daemon until a signal ends it. Containers run on after it. What can't go on safely (a disk that failed, a broken
- * assumption) ends the process at once: the next start recovers from the disk.
- */
+/** Runs the daemon until it receives SIGTERM or SIGINT. Containers keep running after it exits. */
 export async function runDaemon(configuration: Configuration, options: RunOptions): Promise<void> {
   if (!isRoot && configuration.engine !== 'docker') throw daemonError('not-root');
   const log = createLog(configuration.logLevel);
-  const started: Started[] = [];
-  const ended = untilSignal(log);
+  const shutdown = new Shutdown(log);
+  const signaled = untilSignal(log);
   try {
-    await start(configuration, options, { log, started });
-    await ended;
+    await start(configuration, options, log, shutdown);
+    await signaled;
   } finally {
-    await stopAll(started, log);
+    await shutdown.run();
   }
   log.info({}, 'stopped');
-  // Connections to peers that never answer must not keep a stopped daemon alive.
+  // Exit explicitly, because connections to unresponsive peers would keep the process alive.
   process.exit(0);
 }
 
-/** In the reverse order of their start. A disk or an engine that hangs must not keep a daemon that was told to stop. */
-async function stopAll(started: readonly Started[], log: Log): Promise<void> {
-  let stopping = '';
-  const timer = setTimeout(() => {
-    log.fatal({ what: stopping, timeoutMs: STOP_TIMEOUT_MS }, 'stopping takes too long: ended');
-    process.exit(1);
-  }, STOP_TIMEOUT_MS);
-  for (const { what, stop } of started.toReversed()) {
-    stopping = what;
-    await stop().catch((error: unknown) => log.error({ what, reason: messageOf(error) }, 'stop failed'));
-  }
-  clearTimeout(timer);
-}
-
 async function start(
-  given: Configuration,
+  requested: Configuration,
   { version, onReady }: RunOptions,
-  { log, started }: { readonly log: Log; readonly started: Started[] },
+  log: Log,
+  shutdown: Shutdown,
 ): Promise<void> {
-  // Before anything is started or made: a daemon that is refused leaves nothing behind.
-  const listeners = [await socketListener(given, log), ...(await tcpListeners(given))];
-  const { metricsAddress } = given;
-  const watchedAt = metricsAddress === '' ? undefined : splitAddressOrPort(metricsAddress);
-  const places = watchedAt === undefined ? listeners : [...listeners, { kind: 'tcp', ...watchedAt } as const];
-  const environment = systemEnvironment();
-  const { clock, wall, random } = environment;
-  // Of a daemon that has the state directory too its lock tells more than its socket.
-  const isNew = !existsSync(given.stateDirectory);
-  if (isNew) await refuseUnusableListeners(places);
-  const unlock = await lockState(given.stateDirectory);
-  started.push({ what: 'lock', stop: unlock });
-  if (!isNew) await refuseUnusableListeners(places);
-  await requireSameEngine(given);
-  await requireKnownLevel(given.stateDirectory, version);
-  // Members of the group must reach the socket; what is below is closed to them by its own modes.
-  await makeDirectory(given.runDirectory, { flag: '--run', mode: 0o755 });
-  const configuration = await withRealDirectories(given);
+  const listeners = await apiListeners(requested, log);
+  const metricsAddress = requested.metricsAddress === '' ? undefined : splitAddressOrPort(requested.metricsAddress);
+  const metricsListeners = metricsAddress === undefined ? [] : [{ kind: 'tcp', ...metricsAddress } as const];
+  shutdown.add('lock', await claimHost(requested.stateDirectory, [...listeners, ...metricsListeners]));
+  await requireSameEngine(requested);
+  await requireKnownLevel(requested.stateDirectory, version);
+  const configuration = await prepareDirectories(requested);
+
   const measures = new Measures();
-  const watch = watchedAt && (await DaemonWatch.start({ ...watchedAt, version, measures, log }));
-  if (watch !== undefined) started.push({ what: 'metrics', stop: () => watch.stop() });
-  const fatal = (error: Error): void => {
-    log.fatal({ reason: error.message, cause: messageOf(error.cause) }, 'daemon can not go on');
-    process.exit(1);
-  };
-  const context = { configuration, clock, random, log, version };
-  const node = await openEngine(context);
-  started.push({ what: 'engine', stop: () => node.close() });
-  const swarm = await SwarmNode.open({ ...context, ...environment, node, measures, fatal });
-  started.push({ what: 'swarm node', stop: () => swarm.stop() });
+  const metrics = metricsAddress && (await DaemonWatch.start({ ...metricsAddress, version, measures, log }));
+  if (metrics !== undefined) shutdown.add('metrics', () => metrics.stop());
+
+  const context = { ...systemEnvironment(), configuration, log, version };
+  const node = configuration.engine === 'docker' ? await openDocker(context) : await openEmbedded(context);
+  shutdown.add('engine', () => node.close());
+
+  const swarm = await SwarmNode.open({ ...context, node, measures, fatal: (error) => exitOnFatal(log, error) });
+  shutdown.add('swarm node', () => swarm.stop());
+
+  const { clock, wall, random } = context;
   const api = createApi({
     clock,
     random,
@@ -126,95 +75,62 @@ async function start(
     swarm,
     logs: swarm,
     backup: backupPort(swarm, wall, random),
-    engineInfo: {
-      ...node.info,
-      info: async (signal) => {
-        const info = await node.info.info(signal);
-        return configuration.hostname === '' ? info : { ...info, Name: configuration.hostname };
-      },
-      version: () => ({
-        version,
-        gitCommit: '',
-        buildTime: '',
-        kernelVersion: release(),
-        arch: process.arch === 'x64' ? 'amd64' : process.arch,
-        runtime: `node ${process.versions.node}`,
-        components: node.components,
-      }),
-    },
+    engineInfo: engineInfo(node, configuration.hostname, version),
     engine: node.apiBackend,
     nodeEnds: node.network.status.nodeEndpoints,
     timeRequest: measures.timeRequest,
   });
-  started.push({ what: 'api', stop: () => api.close() });
-  await listen(api, listeners, log);
-  if (watch !== undefined) started.push({ what: 'readiness', stop: watch.look({ swarm, engine: node.info }) });
+  shutdown.add('api', () => api.close());
+  for (const listener of listeners) log.info({ address: await api.listen(listener) }, 'listening');
+
+  if (metrics !== undefined) shutdown.add('readiness', metrics.look({ swarm, engine: node.info }));
   log.info({ socket: configuration.socket, engine: configuration.engine, version }, 'ready');
   tellReady(log);
   onReady?.({ socket: configuration.socket, membership: swarm.membership() });
 }
 
-/** The kernel tells of mounts by their real paths, and runc takes no others; both directories must be there. */
-async function withRealDirectories(configuration: Configuration): Promise<Configuration> {
+/**
+ * Locks the state directory and checks that every listen address is available. Returns a function that releases the lock.
+ *
+ * An existing directory is locked first, because "already running" is a more useful error than "address in use". A new directory is created
+ * last, so that a daemon that cannot start leaves nothing behind.
+ */
+async function claimHost(stateDirectory: string, listeners: readonly ApiListener[]): Promise<() => Promise<void>> {
+  const unlock = existsSync(stateDirectory) ? await lockState(stateDirectory) : undefined;
+  try {
+    for (const listener of listeners) await refuseUnusable(listener);
+  } catch (error) {
+    await unlock?.();
+    throw error;
+  }
+  return unlock ?? (await lockState(stateDirectory));
+}
+
+/** Creates the run directory and resolves symbolic links, because the kernel reports mounts by their real paths and runc accepts no others. */
+async function prepareDirectories(configuration: Configuration): Promise<Configuration> {
+  // Members of the socket's group need access to this directory. Its other contents are protected by their own modes.
+  await makeDirectory(configuration.runDirectory, { flag: '--run', mode: 0o755 });
   const stateDirectory = await realpath(configuration.stateDirectory);
   const runDirectory = await realpath(configuration.runDirectory);
   return { ...configuration, stateDirectory, runDirectory };
 }
 
-async function openEngine(context: EngineContext): Promise<NodeEngine> {
-  return context.configuration.engine === 'docker' ? await openDocker(context) : await openEmbedded(context);
-}
-
-async function refuseUnusableListeners(listeners: readonly ApiListener[]): Promise<void> {
-  for (const listener of listeners) await refuseUnusable(listener);
-}
-
-async function listen(api: Api, listeners: readonly ApiListener[], log: Log): Promise<void> {
-  for (const listener of listeners) log.info({ address: await api.listen(listener) }, 'listening');
-}
-
-/** The default group may not be there yet; one that was asked for must be. */
-async function socketListener({ socket, group, runDirectory }: Configuration, log: Log): Promise<ApiListener> {
-  requireDirectoryOf(socket, runDirectory);
-  const groups = await readFile('/etc/group', 'utf8');
-  const isThere = groups.split('\n').some((line) => line.startsWith(`${group}:`));
-  // Only root may give a socket to a group that it is not in itself.
-  if (!isRoot && group === 'ruche') return { kind: 'unix', path: socket };
-  if (isThere || group !== 'ruche') return { kind: 'unix', path: socket, group };
-  log.info({ group }, 'no such group: only root may use the socket; groupadd --system ruche, then restart');
-  return { kind: 'unix', path: socket };
-}
-
-/** The run directory is made by the daemon, those above it too; any other must be there. */
-function requireDirectoryOf(socket: string, runDirectory: string): void {
-  const directory = dirname(resolvePath(socket));
-  if (existsSync(directory) || `${resolvePath(runDirectory)}/`.startsWith(`${directory}/`)) return;
-  throw daemonError('socket-directory-missing', { path: socket, directory });
-}
-
-/** Resolves at the first SIGTERM or SIGINT; the second one ends the process at once. */
-function untilSignal(log: Log): Promise<void> {
-  process.on('uncaughtException', (error) => {
-    log.fatal({ reason: error.message, stack: error.stack }, 'broken assumption');
-    process.exit(1);
-  });
-  return new Promise((resolve) => {
-    let isAsked = false;
-    const onSignal = (signal: string): void => {
-      if (isAsked) process.exit(130);
-      isAsked = true;
-      log.info({ signal }, 'stopping');
-      resolve();
-    };
-    process.on('SIGTERM', onSignal);
-    process.on('SIGINT', onSignal);
-  });
-}
-
-/** Tells an init system that asked for it; others are not there to be told. */
-function tellReady(log: Log): void {
-  if (process.env.NOTIFY_SOCKET === undefined) return;
-  execOutput('systemd-notify', ['--ready']).catch((error: unknown) =>
-    log.warn({ reason: messageOf(error) }, 'systemd-notify failed'),
-  );
+/** Provides `docker info` and `docker version`. A configured hostname replaces the one that the engine reports. */
+function engineInfo(node: NodeEngine, hostname: string, version: string): EngineInfoPort {
+  return {
+    ...node.info,
+    info: async (signal) => {
+      const info = await node.info.info(signal);
+      return hostname === '' ? info : { ...info, Name: hostname };
+    },
+    version: () => ({
+      version,
+      gitCommit: '',
+      buildTime: '',
+      kernelVersion: release(),
+      arch: process.arch === 'x64' ? 'amd64' : process.arch,
+      runtime: `node ${process.versions.node}`,
+      components: node.components,
+    }),
+  };
 }
