@@ -5,9 +5,9 @@ import { type ApiListener, secureListener } from '../api/index.ts';
 import { messageOf } from '../base/index.ts';
 import { splitAddress } from '../node/index.ts';
 import type { Configuration } from './configuration.ts';
+import { daemonError } from './errors.ts';
 import type { Log } from './log.ts';
 import { isRoot } from './process.ts';
-import { daemonError } from './errors.ts';
 
 /** Returns the Unix socket and the TCP addresses on which the API listens. It validates them but does not bind them. */
 export async function apiListeners(configuration: Configuration, log: Log): Promise<ApiListener[]> {

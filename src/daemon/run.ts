@@ -1,16 +1,33 @@
 import { existsSync } from 'node:fs';
 import { realpath } from 'node:fs/promises';
 import { release } from 'node:os';
-import { type ApiListener, createApi, type EngineInfoPort, refuseUnusable, type SwarmMembership } from '../api/index.ts';
-import { backupPort, lockState, makeDirectory, type NodeEngine, openDocker, openEmbedded, requireKnownLevel, requireSameEngine, SwarmNode, splitAddressOrPort } from '../node/index.ts';
+import {
+  type ApiListener,
+  createApi,
+  type EngineInfoPort,
+  refuseUnusable,
+  type SwarmMembership,
+} from '../api/index.ts';
+import {
+  backupPort,
+  lockState,
+  makeDirectory,
+  type NodeEngine,
+  openDocker,
+  openEmbedded,
+  requireKnownLevel,
+  requireSameEngine,
+  SwarmNode,
+  splitAddressOrPort,
+} from '../node/index.ts';
 import type { Configuration } from './configuration.ts';
+import { daemonError } from './errors.ts';
 import { apiListeners } from './listeners.ts';
 import { createLog, type Log } from './log.ts';
 import { Measures } from './metrics/measures.ts';
 import { DaemonWatch } from './metrics/watch.ts';
 import { exitOnFatal, isRoot, Shutdown, tellReady, untilSignal } from './process.ts';
 import { systemEnvironment } from './system.ts';
-import { daemonError } from './errors.ts';
 
 export interface RunOptions {
   readonly version: string;

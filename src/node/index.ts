@@ -6,6 +6,7 @@
 export { isAddress, isAddressOrPort, machineInterfaces, splitAddress, splitAddressOrPort } from './address.ts';
 export { type BackupContent, backupPort, readBackup, restoreBackup } from './backup/backup.ts';
 export type { NodeConfig, NodeEnvironment } from './context.ts';
+export { nodeError } from './errors.ts';
 export type { MemberReport } from './lifecycle/active-member.ts';
 export { requireKnownLevel, requireSameEngine } from './lifecycle/preflight.ts';
 export { SwarmNode } from './lifecycle/swarm-node.ts';
@@ -13,4 +14,3 @@ export { openDocker } from './runtime/docker/docker.ts';
 export { openEmbedded, ownerOf } from './runtime/embedded/embedded.ts';
 export type { NodeEngine } from './runtime/node-engine.ts';
 export { lockState, makeDirectory } from './state-lock.ts';
-export { nodeError } from './errors.ts';

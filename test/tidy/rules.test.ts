@@ -56,6 +56,16 @@ describe('the house', () => {
     expect(wrong).toEqual([]);
   });
 
+  test('the node lifecycle reads time and randomness only through its context', () => {
+    const direct = production
+      .filter((file) => /^src\/node\/(lifecycle|identity)\//.test(file.path))
+      .filter((file) =>
+        /\b(Date\.now|Math\.random|setTimeout|setInterval|performance\.now|AbortSignal\.timeout)\b/.test(file.text),
+      )
+      .map((file) => file.path);
+    expect(direct).toEqual([]);
+  });
+
   test('no cycle between rooms', () => {
     const edges = new Map<string, Set<string>>();
     for (const file of production) {

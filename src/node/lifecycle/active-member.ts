@@ -18,7 +18,7 @@ import { AgentWay, AskPace } from './agent-transport.ts';
 import { attachmentsOf } from './attachments.ts';
 import { isTokenOf, managerAt } from './join.ts';
 import { KnownManagers, managerAddress } from './known-managers.ts';
-import type { ManagerPart } from './manager-component.ts';
+import { ManagerPart } from './manager-component.ts';
 import type { Member } from './member-file.ts';
 import { asConfigured, dataPathOf, withInternal } from './node-description.ts';
 import { RoleFollower } from './role-reconciler.ts';
@@ -87,6 +87,7 @@ export class LiveMember {
   /** For the renewer, as the cluster said last. */
   #wanted: Parameters<Renewer['told']> | undefined;
   #onTold: (() => void) | undefined;
+  #hasConnected = false;
   #isRemoved = false;
   #isEnding = false;
 
@@ -126,8 +127,16 @@ export class LiveMember {
       known: this.#known,
       member: () => this.#member,
       keep: (change) => this.#keep(change),
-      onCommit: options.onCommit,
-      onForbidden: (by) => this.#ask(by),
+      startManager: (start) =>
+        ManagerPart.start(context, {
+          ...start,
+          directory: options.directory,
+          identity,
+          peers: this.#peers,
+          keep: (change) => this.#keep(change),
+          onCommit: options.onCommit,
+          onForbidden: (by) => this.#ask(by),
+        }),
       // What could not be renewed for want of a leader.
       onCurrent: () => this.#part && this.#renewer.look(),
       onDismissed: () => this.#wanted && this.#renewer.told(...this.#wanted),
@@ -172,7 +181,10 @@ export class LiveMember {
             reference,
             signal,
           ),
-        onSession,
+        onSession: () => {
+          live.#hasConnected = true;
+          onSession();
+        },
         onTold: (told) => live.#told(told),
         onRemoved: (reason) => {
           live.#isRemoved = true;
@@ -193,6 +205,11 @@ export class LiveMember {
 
   get member(): Member {
     return this.#member;
+  }
+
+  /** Whether the agent has had a session with a manager since this member started. */
+  get hasConnected(): boolean {
+    return this.#hasConnected;
   }
 
   /** That its keys are locked with. */

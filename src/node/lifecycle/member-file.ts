@@ -103,3 +103,26 @@ function isManager(value: unknown): boolean {
 export async function writeMember(path: string, member: Member): Promise<void> {
   await replaceFile(path, `${JSON.stringify({ version: VERSION, ...member })}\n`);
 }
+
+/** Serializes updates to the member file, so that an older version never overwrites a newer one. */
+export class MemberFileWriter {
+  readonly #path: string;
+  #pending: Promise<void> = Promise.resolve();
+
+  constructor(path: string) {
+    this.#path = path;
+  }
+
+  /** Resolves when `member` is durable. */
+  write(member: Member): Promise<void> {
+    const written = this.#pending.then(() => writeMember(this.#path, member));
+    // The caller receives the error, and later writes still run.
+    this.#pending = written.catch(() => undefined);
+    return written;
+  }
+
+  /** Resolves when all earlier writes have succeeded or failed. */
+  flush(): Promise<void> {
+    return this.#pending;
+  }
+}

@@ -1,13 +1,15 @@
 import { type Cancel, type Instant, messageOf } from '../../base/index.ts';
 import type { NodeRole } from '../../model/index.ts';
 import { osError } from '../../os/index.ts';
+import type { Peers } from '../../rpc/index.ts';
 import type { Transaction } from '../../store/index.ts';
 import type { MemberContext } from '../context.ts';
 import type { KnownManagers } from './known-managers.ts';
-import { ManagerPart, type ManagerPartOptions } from './manager-component.ts';
+import type { ManagerPart, ManagerPartOptions } from './manager-component.ts';
 import type { Member } from './member-file.ts';
 import { confirmedRole, resignElsewhere } from './role-requests.ts';
 import { awaited } from './start-retry.ts';
+import type { SwarmDirectory } from './swarm-directory.ts';
 
 /** Until a manager part that did not start is tried again, ms. */
 const PROMOTION_RETRY_MS = 5_000;
@@ -20,8 +22,14 @@ const DISMISSAL_MS = 3_000;
  */
 const DOUBT_MS = 6_000;
 
-export interface RoleFollowerOptions extends Omit<ManagerPartOptions, 'member' | 'managers' | 'first' | 'onRemoved'> {
-  readonly context: MemberContext;
+export interface RoleFollowerOptions extends Pick<ManagerPartOptions, 'identity' | 'keep' | 'onCurrent'> {
+  readonly context: Pick<MemberContext, 'clock' | 'log'>;
+  readonly directory: Pick<SwarmDirectory, 'logDirectory' | 'hasLog' | 'removeLog'>;
+  readonly peers: Pick<Peers, 'call'>;
+  /** Starts the manager component. It leaves nothing running if it rejects. */
+  readonly startManager: (
+    options: Pick<ManagerPartOptions, 'member' | 'managers' | 'first' | 'onRemoved' | 'onCurrent'>,
+  ) => Promise<ManagerPart>;
   readonly member: () => Member;
   readonly known: KnownManagers;
   /** Its manager part has ended, and its log is gone. */
@@ -201,11 +209,10 @@ export class RoleFollower {
   }
 
   async #startPart(first?: Transaction): Promise<void> {
-    const { context, member, known, identity, onCurrent } = this.#options;
+    const { context, member, known, identity, startManager, onCurrent } = this.#options;
     const { fingerprint } = identity.facts;
     this.#isRemoved = false;
-    this.#part = await ManagerPart.start(context, {
-      ...this.#options,
+    this.#part = await startManager({
       member: member(),
       managers: known.all,
       first,

@@ -1,4 +1,4 @@
-import { baseError, type Clock, messageOf, type RucheError } from '../../base/index.ts';
+import { baseError, type Clock, messageOf, type RucheError, withTimeout } from '../../base/index.ts';
 import type { Manager } from '../../manager/index.ts';
 import type { NodeId, NodeRole } from '../../model/index.ts';
 import { managerResign, nodeRole, type Peers, rpcError } from '../../rpc/index.ts';
@@ -25,17 +25,8 @@ export function resignElsewhere(
   context: Context,
 ): Promise<void> {
   return inTime(async (signal) => {
-    let last: unknown = rpcError('peer-unreachable', { reason: 'this node knows of no other manager' });
-    for (const manager of managers) {
-      signal.throwIfAborted();
-      try {
-        await peers.call(manager, managerResign, undefined, { signal, timeoutMs: ANSWER_TIMEOUT_MS });
-        return;
-      } catch (error) {
-        last = error;
-      }
-    }
-    throw last;
+    const options = { signal, timeoutMs: ANSWER_TIMEOUT_MS };
+    await tryManagers(managers, signal, (manager) => peers.call(manager, managerResign, undefined, options));
   }, context);
 }
 
@@ -54,18 +45,9 @@ export async function release(manager: Manager, nodeId: NodeId, clock: Clock, si
 
 /** Logs what `work` rejects with, and that it takes too long. Never rejects. */
 async function inTime(work: (signal: AbortSignal) => Promise<void>, { clock, log }: Context): Promise<void> {
-  const late = new AbortController();
-  const cancel = clock.after(RESIGN_TIMEOUT_MS, () => late.abort(tooLate()));
-  const ended = new Promise<never>((_, reject) => {
-    late.signal.addEventListener('abort', () => reject(late.signal.reason), { once: true });
-  });
-  try {
-    await Promise.race([work(late.signal), ended]);
-  } catch (error) {
-    log.warn({ error: messageOf(error) }, 'still one of the managers for the others');
-  } finally {
-    cancel();
-  }
+  await withTimeout(clock, { timeoutMs: RESIGN_TIMEOUT_MS, what: tooLate }, work).catch((error: unknown) =>
+    log.warn({ error: messageOf(error) }, 'still one of the managers for the others'),
+  );
 }
 
 function tooLate(): RucheError {
@@ -81,17 +63,28 @@ export async function confirmedRole(
   managers: readonly NodeId[],
   signal: AbortSignal,
 ): Promise<NodeRole> {
-  let last: unknown = rpcError('peer-unreachable', { reason: 'this node knows of no other manager' });
+  const { isManager } = await tryManagers(managers, signal, (manager) =>
+    peers.call(manager, nodeRole, undefined, { signal }),
+  );
+  return isManager ? 'manager' : 'worker';
+}
+
+/** Sends a request to each manager in turn and returns the first response. If all of them fail, it rejects with the last error. */
+async function tryManagers<T>(
+  managers: readonly NodeId[],
+  signal: AbortSignal,
+  request: (manager: NodeId) => Promise<T>,
+): Promise<T> {
+  let lastError: unknown = rpcError('peer-unreachable', { reason: 'this node knows of no other manager' });
   for (const manager of managers) {
     signal.throwIfAborted();
     try {
-      const { isManager } = await peers.call(manager, nodeRole, undefined, { signal });
-      return isManager ? 'manager' : 'worker';
+      return await request(manager);
     } catch (error) {
-      last = error;
+      lastError = error;
     }
   }
-  throw last;
+  throw lastError;
 }
 
 /** The answer of a manager to that: once its state is as new as the leader's. Rejects as a read does. */

@@ -1,8 +1,4 @@
-import { type Cancel, type Clock, RucheError } from '../../base/index.ts';
-
-/** Between two tries to start, ms: doubled from the first to the second. */
-const FIRST_RETRY_MS = 1_000;
-const LONGEST_RETRY_MS = 30_000;
+import { Backoff, type Cancel, type Clock, RucheError } from '../../base/index.ts';
 
 /** Whether a start failed for want of room, wherever in it: all else does not mend itself. */
 export function isDiskFull(error: unknown): boolean {
@@ -24,7 +20,8 @@ export function awaited(error: unknown): string | undefined {
 export class StartRetry {
   readonly #clock: Clock;
   #cancel: Cancel | undefined;
-  #retryMs = FIRST_RETRY_MS;
+  readonly #backoff = new Backoff({ initialMs: 1_000, maxMs: 30_000 });
+  #isClosed = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -33,11 +30,17 @@ export class StartRetry {
   /** `again` owns its errors. */
   schedule(again: () => void): void {
     this.stop();
-    this.#cancel = this.#clock.after(this.#retryMs, () => {
+    if (this.#isClosed) return;
+    this.#cancel = this.#clock.after(this.#backoff.next(), () => {
       this.#cancel = undefined;
       again();
     });
-    this.#retryMs = Math.min(this.#retryMs * 2, LONGEST_RETRY_MS);
+  }
+
+  /** Cancels the pending retry and ignores all later calls to `schedule`. */
+  close(): void {
+    this.#isClosed = true;
+    this.stop();
   }
 
   stop(): void {

@@ -16,7 +16,7 @@ const limits: Readonly<Record<string, number>> = {
   description: MAX_DESCRIPTION_BYTES,
 };
 
-/** The bytes of a message. `Refusal('message-too-large')` when it must be split. */
+/** The bytes of a message. `message-too-large` when it must be split. */
 export function encodeAgentMessage(message: AgentMessage): Uint8Array {
   return encode(message);
 }

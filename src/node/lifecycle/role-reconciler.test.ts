@@ -1,0 +1,137 @@
+import { setImmediate } from 'node:timers/promises';
+import { expect, test } from 'vitest';
+import { ManualClock, SeededRandom } from '../../base/index.ts';
+import type { NodeId, NodeRole } from '../../model/index.ts';
+import { nodeRole } from '../../rpc/index.ts';
+import { cluster, nodeObject, put, write } from '../../store/testing.ts';
+import { KnownManagers } from './known-managers.ts';
+import type { ManagerPart } from './manager-component.ts';
+import type { Member } from './member-file.ts';
+import { RoleFollower, type RoleFollowerOptions } from './role-reconciler.ts';
+
+const nodeId = 'self' as NodeId;
+const ignore = (): void => undefined;
+
+/** A reconciler on virtual time. `steps` records its side effects in order, and tests change `world` to control its surroundings. */
+async function start(role: NodeRole) {
+  const clock = new ManualClock();
+  const steps: string[] = [];
+  const record = (step: string) => async () => void steps.push(step);
+  const world = { certifiedRole: role, roleByQuorum: 'manager' as NodeRole | undefined, canStart: true, evict: ignore };
+  const managers = [{ nodeId: 'other' as NodeId, address: '192.0.2.2:2377' }];
+  const addresses = { advertiseHost: '192.0.2.1', advertisePort: 2377, listenHost: '0.0.0.0', listenPort: 2377 };
+  let member: Member = { nodeId, role, epoch: 1, managers, ...addresses };
+
+  // The local store always lists this node as a manager.
+  const store = cluster();
+  const node = nodeObject({ id: nodeId });
+  write(store, [put('node', { ...node, Internal: { ...node.Internal, Role: 'manager' } })]);
+  const component = {
+    manager: { view: () => store },
+    isCurrent: true,
+    renew: ignore,
+    noteManagers: ignore,
+    stop: record('stop manager'),
+    closeDoor: async () => undefined,
+  };
+  const call = async (_target: NodeId, method: unknown) => {
+    expect(method).toBe(nodeRole);
+    if (world.roleByQuorum === undefined) throw new Error('no quorum');
+    return { isManager: world.roleByQuorum === 'manager' };
+  };
+  const identity = {
+    get facts() {
+      return { role: world.certifiedRole, fingerprint: world.certifiedRole };
+    },
+    unlock: record('unlock keys'),
+  };
+
+  const roles = new RoleFollower({
+    context: { clock, log: { debug: ignore, info: ignore, warn: ignore, error: ignore } },
+    directory: { logDirectory: '/log', hasLog: async () => true, removeLog: record('remove log') },
+    identity: identity as unknown as RoleFollowerOptions['identity'],
+    peers: { call } as RoleFollowerOptions['peers'],
+    known: new KnownManagers(nodeId, managers, new SeededRandom(1)),
+    member: () => member,
+    keep: async (change) => {
+      member = { ...member, ...change };
+      steps.push(`persist ${member.role}`);
+    },
+    startManager: async ({ onRemoved }) => {
+      if (!world.canStart) throw new Error('the port is in use');
+      steps.push('start manager');
+      world.evict = onRemoved;
+      return component as unknown as ManagerPart;
+    },
+    onCurrent: ignore,
+    onDismissed: ignore,
+  });
+  await roles.begin();
+  steps.length = 0;
+
+  /** Advances virtual time and returns the side effects since the last call. */
+  const advance = async (ms: number): Promise<string[]> => {
+    await setImmediate();
+    clock.advance(ms);
+    await setImmediate();
+    return steps.splice(0);
+  };
+  return { roles, world, advance };
+}
+
+const PROMOTION = ['remove log', 'persist manager', 'start manager'];
+const DEMOTION = ['stop manager', 'persist worker', 'remove log', 'unlock keys'];
+
+test('promotes a worker only after it has a manager certificate', async () => {
+  const { roles, world, advance } = await start('worker');
+  roles.told('manager', 1);
+  expect(await advance(60_000)).toEqual([]);
+  world.certifiedRole = 'manager';
+  roles.follow();
+  expect(await advance(0)).toEqual(PROMOTION);
+});
+
+test('retries a failed promotion after 5 s without removing the Raft log again', async () => {
+  const { roles, world, advance } = await start('worker');
+  Object.assign(world, { certifiedRole: 'manager', canStart: false });
+  roles.told('manager', 1);
+  expect(await advance(0)).toEqual(['remove log', 'persist manager']);
+  world.canStart = true;
+  expect(await advance(4_999)).toEqual([]);
+  expect(await advance(1)).toEqual(['persist manager', 'start manager']);
+});
+
+test('waits 6 s before acting on a demotion that the local store contradicts', async () => {
+  const { roles, world, advance } = await start('manager');
+  world.roleByQuorum = 'worker';
+  roles.told('worker', 1);
+  expect(await advance(5_999)).toEqual([]);
+  expect(await advance(1)).toEqual(DEMOTION);
+});
+
+test.each([
+  'manager',
+  undefined,
+] as const)('keeps the Raft log while the role confirmed by a quorum is %s', async (role) => {
+  const { roles, world, advance } = await start('manager');
+  world.roleByQuorum = role;
+  roles.told('worker', 1);
+  for (let round = 0; round < 5; round++) expect(await advance(6_000)).toEqual([]);
+  world.roleByQuorum = 'worker';
+  expect(await advance(6_000)).toEqual(DEMOTION);
+});
+
+test('demotes immediately when removed from Raft, and delays the next promotion by 3 s', async () => {
+  const { roles, world, advance } = await start('manager');
+  world.evict();
+  expect(await advance(0)).toEqual(DEMOTION);
+  roles.told('manager', 1);
+  expect(await advance(2_999)).toEqual([]);
+  expect(await advance(1)).toEqual(PROMOTION);
+});
+
+test('discards the Raft log of an earlier epoch and starts again as a manager', async () => {
+  const { roles, advance } = await start('manager');
+  roles.told('manager', 2);
+  expect(await advance(0)).toEqual([...DEMOTION, ...PROMOTION]);
+});
