@@ -1,4 +1,4 @@
-import { baseError, type Clock, messageOf, type Random } from '../../base/index.ts';
+import { baseError, type Cancel, type Clock, messageOf, type Random } from '../../base/index.ts';
 import type { NodeDescription, NodeId, NodeRole, TaskId } from '../../model/index.ts';
 import type {
   AgentConnection,
@@ -17,7 +17,6 @@ import { LogPublisher, type ReadTaskLogs } from '../logs/publisher.ts';
 import { CompleteSets } from './full-sync.ts';
 import { compareFences } from './reconcile.ts';
 import type { OutboxEntry, StatusOutbox } from './status-outbox.ts';
-import { Alarms } from './timers.ts';
 
 /** What a manager may take to answer, ms. */
 export const RPC_TIMEOUT_MS = 5000;
@@ -372,4 +371,29 @@ export class Session {
 
 function canonical(description: NodeDescription): string {
   return JSON.stringify(description, (_key, value: unknown) => (typeof value === 'bigint' ? `${value}n` : value));
+}
+
+/** Wake-ups by name: setting one replaces the one before. */
+class Alarms<Name extends string> {
+  readonly #clock: Clock;
+  readonly #set = new Map<Name, Cancel>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  arm(name: Name, delayMs: number, wake: () => void): void {
+    this.disarm(name);
+    this.#set.set(name, this.#clock.after(delayMs, wake));
+  }
+
+  disarm(name: Name): void {
+    this.#set.get(name)?.();
+    this.#set.delete(name);
+  }
+
+  clear(): void {
+    for (const cancel of this.#set.values()) cancel();
+    this.#set.clear();
+  }
 }

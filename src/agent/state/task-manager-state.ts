@@ -1,7 +1,9 @@
+import type { Cancel } from '../../base/index.ts';
 import type { NetworkFact, NodeId, TaskId, TaskTemplate } from '../../model/index.ts';
+import type { AssignedTask } from '../../rpc/index.ts';
 import type { HeldAssignments } from '../session/assignment-cache.ts';
 import { isPlacedAnew } from '../session/reconcile.ts';
-import type { TaskEntry } from '../task/entry.ts';
+import type { TaskMachine } from '../task/events.ts';
 import type { StateSource } from './dirty-tracker.ts';
 import type { AgentRecord, StateHead, TaskRecord } from './state.ts';
 
@@ -60,4 +62,18 @@ export class WorkerState implements StateSource {
     const facts = [...held.facts.values()];
     return { ...this.head(), tasks, templates: [...held.templates.values()], ...(facts.length > 0 && { facts }) };
   }
+}
+
+/** A task's machine and what belongs to it in this process. */
+export interface TaskEntry {
+  /** As its container was, or is being, made for it. */
+  readonly task: AssignedTask;
+  /** Known from an earlier process, which may have told more of it than it had written. */
+  readonly isRestored: boolean;
+  /** Kept here too: the managers withdraw it before a removed task has stopped by it. */
+  template: TaskTemplate | undefined;
+  machine: TaskMachine;
+  /** Gives up the step under way. */
+  giveUp: AbortController | undefined;
+  cancelAlarm: Cancel | undefined;
 }

@@ -7,7 +7,6 @@ import {
   zeroTimestamp,
 } from '../../model/index.ts';
 import { portsOf } from '../container/host-ports.ts';
-import { errorText } from './error-text.ts';
 import { type HealthFacts, healthFacts } from './health.ts';
 
 /** What the agent needs to know of a task's container, as of one look at it. */
@@ -78,4 +77,15 @@ function phaseOf({ State }: ContainerInspect): ContainerFacts['phase'] {
 
 function isSet(time: string): boolean {
   return time !== '' && time !== zeroTimestamp;
+}
+
+/**
+ * Longest text of an error in a task's status, in characters. An engine may tell the whole output of a program; the status travels to
+ * the managers in one message with a thousand others, and is kept with the task.
+ */
+export const MAX_ERROR_CHARACTERS = 2_000;
+
+/** The text, or its beginning. */
+export function errorText(text: string): string {
+  return text.length <= MAX_ERROR_CHARACTERS ? text : `${text.slice(0, MAX_ERROR_CHARACTERS - 1)}…`;
 }

@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { ContainerId, DesiredState, TaskState, TaskStatus } from '../../model/index.ts';
-import { type ContainerFacts, createdFacts } from './container-info.ts';
-import { MAX_ERROR_CHARACTERS } from './error-text.ts';
+import { type ContainerFacts, createdFacts, MAX_ERROR_CHARACTERS } from './container-info.ts';
 import type { TaskEffect, TaskEvent, TaskMachine, TaskPolicy } from './events.ts';
 import {
   ALONE_RESTART_MS,
@@ -10,9 +9,9 @@ import {
   LONGEST_RETRY_MS,
   newTask,
   nextDeadline,
+  STOP_REFUSALS_BEFORE_FORCE,
   WITHDRAWAL_MS,
 } from './state-machine.ts';
-import { STOP_REFUSALS_BEFORE_FORCE } from './steps.ts';
 
 const id = 'c1' as ContainerId;
 const created = createdFacts(id);

@@ -1,11 +1,24 @@
 import { assert, type Instant } from '../../base/index.ts';
-import { compareStates, type DesiredState, isTerminal, type TaskStatus } from '../../model/index.ts';
-import type { ContainerFacts } from './container-info.ts';
-import { laterFacts } from './container-info.ts';
-import { errorText } from './error-text.ts';
-import type { TaskEffect, TaskEvent, TaskMachine, TaskPolicy } from './events.ts';
-import { awaitsVerdict, awaitsWithdrawal, isServing, isWanted, MACHINE_RESTARTED, observe } from './observe.ts';
-import { chooseStep } from './steps.ts';
+import {
+  compareStates,
+  type DesiredState,
+  isTerminal,
+  restartPolicy,
+  type TaskStatus,
+  type TaskTemplate,
+} from '../../model/index.ts';
+import type { AssignedTask } from '../../rpc/index.ts';
+import { type ContainerFacts, errorText, laterFacts } from './container-info.ts';
+import type { StepKind, TaskEffect, TaskEvent, TaskMachine, TaskPolicy } from './events.ts';
+import {
+  awaitsVerdict,
+  awaitsWithdrawal,
+  isServing,
+  isToBeRemoved,
+  isWanted,
+  MACHINE_RESTARTED,
+  observe,
+} from './observe.ts';
 
 /** First pause after a failed step, ms; doubles with each failure up to the longest. Swarm: always 1 s. */
 export const FIRST_RETRY_MS = 1000;
@@ -206,4 +219,65 @@ function takeWake(machine: TaskMachine, now: Instant): TaskMachine {
 
 function merged(machine: TaskMachine, seen: ContainerFacts | undefined): ContainerFacts | undefined {
   return seen === undefined ? undefined : laterFacts(machine.container, seen);
+}
+
+/** What a machine must know of its task, and of its template; a task without one is only stopped and removed. */
+export function taskPolicy(
+  { NetworksAttachments = [] }: AssignedTask,
+  template: TaskTemplate | undefined,
+  hasBalancers: boolean,
+): TaskPolicy {
+  return {
+    restartsAlone: template !== undefined && restartPolicy(template.Spec).condition !== 'none',
+    isBalanced: hasBalancers && NetworksAttachments.length > 0,
+  };
+}
+
+/** The engine refused to stop a container that often: it is removed by force. */
+export const STOP_REFUSALS_BEFORE_FORCE = 3;
+
+/** Starts the step that is wanted now, or gives up the one under way when the task is not wanted any more. */
+function chooseStep(
+  machine: TaskMachine,
+  now: Instant,
+): { readonly machine: TaskMachine; readonly effects: readonly TaskEffect[] } {
+  const { step } = machine;
+  if (step !== undefined) {
+    const isForLife = step.kind === 'pull' || step.kind === 'create' || step.kind === 'start';
+    if (isWanted(machine) || !isForLife || step.isCancelled) return { machine, effects: [] };
+    const cancelled = { ...machine, step: { ...step, isCancelled: true } };
+    return { machine: cancelled, effects: [{ kind: 'cancel', token: step.token }] };
+  }
+  const kind = wantedStep(machine);
+  if (kind === undefined || (machine.retryAt !== undefined && machine.retryAt > now)) return { machine, effects: [] };
+  const token = machine.nextToken;
+  return {
+    machine: { ...machine, step: { kind, token, isCancelled: false }, nextToken: token + 1, retryAt: undefined },
+    effects: [{ kind: 'run', step: kind, token }],
+  };
+}
+
+function wantedStep(machine: TaskMachine): StepKind | undefined {
+  const { container, status } = machine;
+  if (!machine.isListed) return undefined;
+  if (machine.isUnsure) return 'look';
+  const stop = machine.stopRefusals >= STOP_REFUSALS_BEFORE_FORCE ? 'remove' : 'stop';
+  const isRunning = container?.phase === 'running';
+  if (awaitsWithdrawal(machine)) return undefined;
+  // Without waiting for the managers to hear of the end, write it down and withdraw the task.
+  if (isToBeRemoved(machine)) return container === undefined ? undefined : isRunning ? stop : 'remove';
+  if (isTerminal(status.State) || !isWanted(machine) || machine.stopCause !== undefined)
+    return isRunning ? stop : undefined;
+  if (machine.alone !== undefined) return machine.alone.phase === 'starting' && !isRunning ? 'start' : undefined;
+  switch (status.State) {
+    case 'preparing':
+    case 'ready':
+      if (container !== undefined) return undefined;
+      return machine.hasImage ? 'create' : 'pull';
+    case 'starting':
+    case 'running':
+      return container?.phase === 'created' ? 'start' : undefined;
+    default:
+      return undefined;
+  }
 }

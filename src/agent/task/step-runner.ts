@@ -12,9 +12,8 @@ import {
 } from '../../model/index.ts';
 import type { AssignedTask } from '../../rpc/index.ts';
 import { askingForServices } from '../container/dns-config.ts';
-import { networkMode } from '../container/host-config.ts';
+import { bindSources, networkMode } from '../container/host-config.ts';
 import { hostPorts, withPorts, withPortsNoted } from '../container/host-ports.ts';
-import { bindSources } from '../container/mounts.ts';
 import { planContainer, stopGraceMs } from '../container/spec.ts';
 import { type FileSupplyOptions, supplyFiles } from '../container/task-files.ts';
 import { withDeadline } from '../deadline.ts';

@@ -12,17 +12,16 @@ import { isPlacedAnew } from '../session/reconcile.ts';
 import type { StatusOutbox } from '../session/status-outbox.ts';
 import { StatusReports } from '../session/status-reporter.ts';
 import type { StateMarks, StateSource } from '../state/dirty-tracker.ts';
-import { Durability } from '../state/durability.ts';
+import { Durability } from '../state/saver.ts';
 import type { AgentRecord } from '../state/state.ts';
+import type { TaskEntry } from '../state/task-manager-state.ts';
 import { WorkerState } from '../state/task-manager-state.ts';
 import { StopGroup } from './abort-group.ts';
 import { TaskRemains } from './cleanup.ts';
 import { containerFacts } from './container-info.ts';
-import type { TaskEntry } from './entry.ts';
 import type { StepKind, TaskEffect, TaskEvent, TaskMachine } from './events.ts';
 import { isToBeRemoved } from './observe.ts';
-import { taskPolicy } from './policy.ts';
-import { advance, newTask, nextDeadline } from './state-machine.ts';
+import { advance, newTask, nextDeadline, taskPolicy } from './state-machine.ts';
 import type { StepRunner, StepSubject } from './step-runner.ts';
 
 export interface WorkerOptions {

@@ -5,9 +5,8 @@ import { encodeJson } from '../../model/index.ts';
 import { engineError } from '../errors.ts';
 import { addressText, type EngineAddress } from './address.ts';
 import { type ApiVersions, negotiate, versionText } from './api-version.ts';
-import { outageOf, withinDeadline } from './connection-errors.ts';
+import { errorOfAnswer, outageOf, withinDeadline } from './connection-errors.ts';
 import { parseExact } from './exact-json.ts';
-import { errorOfAnswer } from './response-errors.ts';
 import { type UpgradeReply, type UpgradeRequest, upgradeConnection } from './upgrade.ts';
 
 /** A local engine answers a connect at once; a remote one has this long. */

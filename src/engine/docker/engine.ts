@@ -13,19 +13,13 @@ import type {
 import type { ContainerEndpoint, CreateOptions, Engine, EngineImage, PullOptions } from '../port/engine.ts';
 import { type EngineConnection, type EngineStream, pathPart } from './connection.ts';
 import { outageOf } from './connection-errors.ts';
-import { type Deadlines, defaultDeadlines } from './deadlines.ts';
 import { describeEngine, type EngineInfo } from './describe.ts';
-import { connectedTo, endpointConfig } from './endpoints.ts';
-import { containerEvent, watchedActions } from './events.ts';
 import { containerCreateFields, refuseNewerFields } from './field-versions.ts';
-import { withDefaultTag } from './image-name.ts';
-import { jsonLines } from './json-lines.ts';
 import { ListInspector } from './list-inspector.ts';
 import type { ListedContainer } from './listed-container.ts';
 import { defaultProbing, type Probing, whileAlive } from './liveness.ts';
 import { framedRecords, terminalRecords } from './log-stream.ts';
-import { pullProgress } from './pull.ts';
-import { unixSeconds } from './times.ts';
+import { containerEvent, jsonLines, pullProgress, unixSeconds, watchedActions } from './streams.ts';
 
 /**
  * Containers that an engine starts best at once, for each of its cores. Measured on two cores with dockerd 20.10, 40 containers
@@ -316,3 +310,61 @@ async function absentAsUndefined(answer: Promise<unknown>): Promise<unknown> {
     throw error;
   }
 }
+
+/** The container on this network, instead of the engine's own. */
+function connectedTo(create: ContainerCreate, endpoint: ContainerEndpoint): ContainerCreate {
+  const { network } = endpoint;
+  return {
+    ...create,
+    HostConfig: { ...create.HostConfig, NetworkMode: network },
+    NetworkingConfig: { EndpointsConfig: { [network]: endpointConfig(endpoint) } },
+  };
+}
+
+/** As the Engine API takes it, with addresses that are not the engine's to choose. */
+function endpointConfig({ addresses, aliases }: ContainerEndpoint): object {
+  const bare = addresses.map((address) => address.split('/', 1)[0] ?? '');
+  const IPv4Address = bare.find((address) => !address.includes(':'));
+  const IPv6Address = bare.find((address) => address.includes(':'));
+  return {
+    IPAMConfig: { ...(IPv4Address && { IPv4Address }), ...(IPv6Address && { IPv6Address }) },
+    ...(aliases && { Aliases: aliases }),
+  };
+}
+
+/** A reference that names neither tag nor digest means `latest`; without it the engine would pull every tag. */
+export function withDefaultTag(reference: string): string {
+  const last = reference.slice(reference.lastIndexOf('/') + 1);
+  return last.includes(':') || last.includes('@') ? reference : `${reference}:latest`;
+}
+
+/** How long each kind of call may take before the engine counts as hanging; all in ms. */
+export interface Deadlines {
+  /** Inspect, list, info, the beginning of logs and events: under a second even on an engine with thousands of containers. */
+  readonly queryMs: number;
+  /** For one container of a list. The engine shows none that it is starting or stopping, for ever where that hangs: all others would wait. */
+  readonly showMs: number;
+  /** Creating makes the root and copies an image's files into new volumes; on slow disks under load that has been seen to take a minute. */
+  readonly createMs: number;
+  /** An engine gives its runtime about two minutes to start a container. */
+  readonly startMs: number;
+  /** Beyond the grace: the engine sends SIGKILL and waits 10 s for the end, then tries once more. */
+  readonly killMs: number;
+  /** Removing kills first and then deletes what the container wrote, which may be a million files. */
+  readonly removeMs: number;
+  /** Until a pull says its first word: the engine asks the registry, with retries, before. What follows ends with the caller's signal. */
+  readonly pullBeginMs: number;
+  /** Until an archive of images is read and unpacked: 10 GB at 3 MB/s. */
+  readonly loadMs: number;
+}
+
+export const defaultDeadlines: Deadlines = {
+  queryMs: 30_000,
+  showMs: 5_000,
+  createMs: 120_000,
+  startMs: 150_000,
+  killMs: 30_000,
+  removeMs: 120_000,
+  pullBeginMs: 120_000,
+  loadMs: 3_600_000,
+};

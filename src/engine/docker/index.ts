@@ -17,8 +17,7 @@ export {
   readWhole,
 } from './connection.ts';
 export { hangOf } from './connection-errors.ts';
-export { type Deadlines, defaultDeadlines } from './deadlines.ts';
-export { DockerEngine } from './engine.ts';
+export { type Deadlines, DockerEngine, defaultDeadlines } from './engine.ts';
 export { parseExact } from './exact-json.ts';
 export {
   containerCreateFields,
@@ -28,7 +27,6 @@ export {
   memberOf,
   refuseNewerFields,
 } from './field-versions.ts';
-export { jsonLines } from './json-lines.ts';
 export { defaultProbing, type Probing, whileAlive } from './liveness.ts';
 export {
   type EngineEndpoint,
@@ -38,3 +36,4 @@ export {
   type NetworkDriver,
 } from './networks/driver.ts';
 export { DriverPlugin } from './networks/plugin.ts';
+export { jsonLines } from './streams.ts';

@@ -3,11 +3,11 @@ import { describe, expect, test } from 'vitest';
 import type { ContainerLogRecord } from '../port/container.ts';
 import { addressText, parseEngineAddress } from './address.ts';
 import { describeEngine } from './describe.ts';
+import { withDefaultTag } from './engine.ts';
 import { parseExact } from './exact-json.ts';
 import { containerCreateFields, refuseNewerFields } from './field-versions.ts';
-import { withDefaultTag } from './image-name.ts';
 import { framedRecords, terminalRecords } from './log-stream.ts';
-import { timeOfNanos, unixSeconds } from './times.ts';
+import { timeOfNanos, unixSeconds } from './streams.ts';
 
 test.each([
   ['/run/docker.sock', 'unix:///run/docker.sock'],

@@ -23,26 +23,30 @@ import type {
 import type { EngineFilters, LocalVolumes, VolumeMessage } from '../port/volumes.ts';
 import { exportFiles, readPath, statPath, writePath } from './archive/copy.ts';
 import type { Container } from './containers/container.ts';
-import { createContainer } from './containers/create.ts';
+import { createContainer, renameContainer } from './containers/create.ts';
 import { noticeExit, sweep } from './containers/exit.ts';
 import { inspectDocument } from './containers/inspect.ts';
-import { pauseContainer, unpauseContainer } from './containers/pause.ts';
-import { pruneContainers } from './containers/prune.ts';
+import { pruneContainers, writtenSizes } from './containers/prune.ts';
 import { recover } from './containers/recover.ts';
-import { renameContainer } from './containers/rename.ts';
-import { writtenSizes } from './containers/sizes.ts';
 import { startContainer } from './containers/start.ts';
 import { containerStats } from './containers/stats.ts';
-import { killContainer, removeContainer, restartContainer, stopContainer, waitContainer } from './containers/stop.ts';
+import {
+  killContainer,
+  pauseContainer,
+  removeContainer,
+  restartContainer,
+  stopContainer,
+  unpauseContainer,
+  waitContainer,
+} from './containers/stop.ts';
 import { listSummaries } from './containers/summary.ts';
 import { containerTop } from './containers/top.ts';
 import type { EngineContext } from './context.ts';
-import { describeNode } from './describe.ts';
 import { embeddedError } from './errors.ts';
 import { attachContainer, logSource, resizeContainer } from './exec/attach.ts';
 import { ExecTable } from './exec/exec-table.ts';
 import { HealthMonitor } from './health/prober.ts';
-import { type ShownHost, shownHost } from './host/api-info.ts';
+import { describeNode, type ShownHost, shownHost } from './host/api-info.ts';
 import type { ResolvedImage } from './image-source.ts';
 import { readLog } from './logs/reader.ts';
 import { type EmbeddedEngineOptions, makeContext, startsAtOnce } from './open-context.ts';

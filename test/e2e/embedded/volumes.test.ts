@@ -14,7 +14,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { runCommand } from '../../../src/engine/embedded/host/command.ts';
-import type { ResolvedMount } from '../../../src/engine/embedded/volumes/resolved-mount.ts';
+import type { ResolvedMount } from '../../../src/engine/embedded/volumes/volume-record.ts';
 import { Volumes } from '../../../src/engine/embedded/volumes/volumes.ts';
 import { embeddedError } from '../../../src/engine/index.ts';
 import type { ContainerId } from '../../../src/model/index.ts';

@@ -10,8 +10,7 @@ import { buildConfig, type ContainerPlan } from '../spec/build.ts';
 import { hasRecursiveReadOnly } from '../spec/mounts.ts';
 import { networkFiles } from '../spec/network-files.ts';
 import { encodeOci } from '../spec/oci.ts';
-import { resolveResources } from '../spec/resources.ts';
-import { resolveSysctls } from '../spec/sysctls.ts';
+import { resolveResources, resolveSysctls } from '../spec/resources.ts';
 import type { ContainerRecord } from './record.ts';
 
 /**

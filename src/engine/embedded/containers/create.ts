@@ -1,25 +1,23 @@
 import { join } from 'node:path';
 import { type ContainerId, timestamp } from '../../../model/index.ts';
 import { engineError } from '../../errors.ts';
-import type { ContainerCreate } from '../../port/container.ts';
+import type { ContainerCreate, HostConfig } from '../../port/container.ts';
 import type { CreateOptions } from '../../port/engine.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 import type { FileStep } from '../host/file-worker.ts';
 import type { ImageRunConfig, ResolvedImage } from '../image-source.ts';
 import { mergeEnvironment } from '../spec/environment.ts';
-import { logSettings } from '../spec/log-settings.ts';
 import { mountRequests, refuseForcedReadOnly } from '../spec/mounts.ts';
 import { parseSignal } from '../spec/signals.ts';
 import { refuseUnbuilt } from '../spec/unsupported.ts';
 import { resolveUser } from '../spec/user.ts';
-import type { ResolvedMount } from '../volumes/resolved-mount.ts';
+import type { ResolvedMount } from '../volumes/volume-record.ts';
 import { imageAccounts } from './accounts.ts';
 import { bundleFileSteps } from './bundle-files.ts';
 import { Container } from './container.ts';
 import { resolveMounts } from './mounts.ts';
-import { type ContainerRecord, RECORD_VERSION } from './record.ts';
-import { requireName } from './rename.ts';
+import { type ContainerRecord, type LogSettings, RECORD_VERSION } from './record.ts';
 
 /** The command line, as Docker joins the image's and the container's: an entry point of one's own drops the image's arguments. */
 export function commandLine(create: ContainerCreate, image: ImageRunConfig): string[] {
@@ -160,4 +158,61 @@ async function undo(context: EngineContext, id: ContainerId): Promise<void> {
       context.log.error({ container: id, cause }, 'container not unmade');
     }
   }
+}
+
+/** What Docker takes; nothing else could stand in a path or on a command line. */
+const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]+$/;
+
+/** Refuses what can be no name of a container. */
+function requireName(name: string): void {
+  if (!NAME.test(name)) throw embeddedError('container-name-invalid', { name });
+}
+
+/** Gives a container another name. Nobody else can take the old one before the disk has the new one. */
+export function renameContainer(context: EngineContext, container: Container, name: string): Promise<void> {
+  requireName(name);
+  const { containers, events } = context;
+  return container.turns.run(async () => {
+    const { id, name: before } = container.record;
+    if (container.isGone) throw embeddedError('container-unknown', { name: id });
+    if (name === before) throw embeddedError('container-name-same', { name });
+    containers.reserveName(name, id);
+    try {
+      await container.rename(name);
+    } catch (cause) {
+      containers.releaseName(name, id);
+      throw cause;
+    }
+    containers.releaseName(before, id);
+    events.emit(container.record, 'rename', { oldName: `/${before}` });
+  });
+}
+
+/** A log that nobody limits would fill the disk: three files of 10 MB each. */
+const DEFAULT_MAX_SIZE_BYTES = 10 * 1_048_576;
+const DEFAULT_MAX_FILES = 3;
+/** The monitor writes a new file for each; smaller ones would be rotated faster than they can be kept. */
+const MIN_SIZE_BYTES = 16_384;
+const MAX_FILES = 1000;
+const units: Readonly<Record<string, number>> = { '': 1, b: 1, k: 1024, m: 1024 ** 2, g: 1024 ** 3 };
+
+function size(text: string): number {
+  const [, digits, unit = ''] = /^(\d+(?:\.\d+)?)([bkmg]?)b?$/i.exec(text.trim()) ?? [];
+  const bytes = Math.floor(Number(digits) * (units[unit.toLowerCase()] ?? Number.NaN));
+  if (!(bytes > 0)) throw embeddedError('container-log-option-invalid', { name: 'max-size', value: text });
+  return Math.max(MIN_SIZE_BYTES, bytes);
+}
+
+/** `LogConfig` with the json-file driver's `max-size` and `max-file`; other options of it are refused by name. */
+export function logSettings(config: HostConfig['LogConfig']): LogSettings {
+  const driver = config?.Type === 'none' ? 'none' : 'json-file';
+  const { 'max-size': maxSize, 'max-file': maxFile, ...others } = config?.Config ?? {};
+  for (const [name, value] of Object.entries(others))
+    throw embeddedError('container-field-not-built', {
+      field: `--log-opt ${name}=${value} (HostConfig.LogConfig.Config)`,
+    });
+  const maxFiles = maxFile === undefined ? DEFAULT_MAX_FILES : Number(maxFile);
+  if (!Number.isInteger(maxFiles) || maxFiles < 1 || maxFiles > MAX_FILES)
+    throw embeddedError('container-log-option-invalid', { name: 'max-file', value: maxFile ?? '' });
+  return { driver, maxFiles, maxSizeBytes: maxSize === undefined ? DEFAULT_MAX_SIZE_BYTES : size(maxSize) };
 }

@@ -4,10 +4,9 @@ import type { ContainerInspect, ContainerState } from '../../port/container.ts';
 import { effectiveHealthcheck } from '../health/health.ts';
 import { maskedPaths, readonlyPaths } from '../security/paths.ts';
 import { shownEnvironment } from '../spec/environment.ts';
-import type { ResolvedMount } from '../volumes/resolved-mount.ts';
+import type { ResolvedMount } from '../volumes/volume-record.ts';
 import type { Container } from './container.ts';
-import { networkModeOf, shownNetworks } from './networks.ts';
-import { inspectedPorts } from './ports.ts';
+import { inspectedPorts, networkModeOf, shownNetworks } from './networks.ts';
 import type { ContainerRecord } from './record.ts';
 
 /** `State` of a container as the Engine API has it. */

@@ -1,12 +1,11 @@
-import { mkdir } from 'node:fs/promises';
+import { mkdir, stat } from 'node:fs/promises';
 import type { ContainerId } from '../../../model/index.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
 import { isThere } from '../host/path-exists.ts';
 import { lookUp } from '../rootfs/union.ts';
 import type { MountRequest } from '../spec/mounts.ts';
-import type { ResolvedMount } from '../volumes/resolved-mount.ts';
-import { socketFor } from './api-socket.ts';
+import type { ResolvedMount } from '../volumes/volume-record.ts';
 
 export interface MountPlace {
   readonly container: ContainerId;
@@ -60,5 +59,28 @@ export async function resolveMounts(
       const { createSource: _made, ...mount } = request;
       resolved.push({ ...mount, source });
     }
+  }
+}
+
+/** Where visualizers, proxies and the like are told to mount the API from. */
+const DOCKER_SOCKETS = ['/var/run/docker.sock', '/run/docker.sock'];
+
+/** What a bind of `source` mounts: ours in the place of Docker's socket, unless a Docker Engine of the machine has that. */
+export async function socketFor(
+  source: string,
+  apiSocket: string | undefined,
+  places: readonly string[] = DOCKER_SOCKETS,
+): Promise<string> {
+  if (apiSocket === undefined || !places.includes(source) || (await isSocket(source))) return source;
+  return apiSocket;
+}
+
+/** A directory there is what a mount of a missing socket has left. */
+async function isSocket(path: string): Promise<boolean> {
+  try {
+    return (await stat(path)).isSocket();
+  } catch (cause) {
+    if (cause instanceof Error && 'code' in cause && cause.code === 'ENOENT') return false;
+    throw cause;
   }
 }

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
-import { isInNetwork, shownNetworks } from './networks.ts';
-import { inspectedPorts, listedPorts } from './ports.ts';
+import { inspectedPorts, isInNetwork, listedPorts, shownNetworks } from './networks.ts';
 import type { ContainerRecord } from './record.ts';
 
 const running = { kind: 'running', startedAt: '', bootId: '', pid: 1 } as const;

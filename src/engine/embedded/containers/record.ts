@@ -5,7 +5,7 @@ import type { JoinedNetwork } from '../../port/engine.ts';
 import { damagedRecord, isObject, parseRecord } from '../host/parse-record.ts';
 import type { ImageRunConfig } from '../image-source.ts';
 import type { ResolvedUser } from '../spec/user.ts';
-import type { ResolvedMount } from '../volumes/resolved-mount.ts';
+import type { ResolvedMount } from '../volumes/volume-record.ts';
 
 /** Format of `container.json`. Readers take this version; the first release has no other. */
 export const RECORD_VERSION = 1;

@@ -4,8 +4,7 @@ import type { ContainerFilters, ContainerListOptions } from '../../port/local.ts
 import { embeddedError } from '../errors.ts';
 import type { Container } from './container.ts';
 import { mountPoint, secondsOf, stateOf } from './inspect.ts';
-import { isInNetwork, networkModeOf, shownNetworks } from './networks.ts';
-import { listedPorts } from './ports.ts';
+import { isInNetwork, listedPorts, networkModeOf, shownNetworks } from './networks.ts';
 import { isOfTask } from './record.ts';
 import type { ContainerTable } from './table.ts';
 

@@ -5,7 +5,7 @@ import type { OutputFrame, ProcessStream } from '../../port/exec.ts';
 import type { AttachOptions } from '../../port/local.ts';
 import type { Container } from '../containers/container.ts';
 import { embeddedError } from '../errors.ts';
-import { type LogPosition, logEnd } from '../logs/position.ts';
+import { type LogPosition, logEnd } from '../logs/files.ts';
 import { type LogSource, readOutput } from '../logs/reader.ts';
 import { AttachedInput } from './attached-input.ts';
 import { AttachedOutput } from './attached-output.ts';

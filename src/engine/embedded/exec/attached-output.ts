@@ -5,7 +5,6 @@ import type { Container } from '../containers/container.ts';
 import { embeddedError } from '../errors.ts';
 import { TOOL_ENVIRONMENT } from '../host/command.ts';
 import type { AttachedRun } from './attached-run.ts';
-import { PacketDump } from './packet-dump.ts';
 
 /** Above the monitor's packets, which are 8 KiB and the byte that names the stream. */
 const PACKET_BYTES = 65_536;
@@ -93,5 +92,50 @@ export class AttachedOutput {
     if (next === undefined || next.done) return false;
     this.#packets.push(...this.#dump.push(next.value));
     return true;
+  }
+}
+
+const HEADER = /^[<>] \S+ \S+ +length=(\d+) /;
+
+/**
+ * Reads the packets out of what `socat -x` says that it passes on: the only way in which the limits between packets are told.
+ *
+ *     > DATE TIME  length=N from=A to=B
+ *      02 68 69 0a
+ *
+ * Its notices, which begin with a date, are told by `onNotice`.
+ */
+export class PacketDump {
+  readonly #onNotice: (line: string) => void;
+  #rest = '';
+  #missing = 0;
+  #pieces: Buffer[] = [];
+
+  constructor(onNotice: (line: string) => void = () => undefined) {
+    this.#onNotice = onNotice;
+  }
+
+  /** Takes the next piece of the text; gives the packets that are whole with it. */
+  push(text: string): Buffer[] {
+    const lines = (this.#rest + text).split('\n');
+    this.#rest = lines.pop() ?? '';
+    return lines.flatMap((line) => this.#line(line) ?? []);
+  }
+
+  #line(line: string): Buffer | undefined {
+    const length = HEADER.exec(line)?.[1];
+    if (length !== undefined) {
+      this.#missing = Number(length);
+      this.#pieces = [];
+      return undefined;
+    }
+    if (!line.startsWith(' ')) {
+      if (line !== '') this.#onNotice(line);
+      return undefined;
+    }
+    const bytes = Buffer.from(line.replaceAll(' ', ''), 'hex');
+    this.#pieces.push(bytes);
+    this.#missing -= bytes.length;
+    return this.#missing === 0 ? Buffer.concat(this.#pieces) : undefined;
   }
 }

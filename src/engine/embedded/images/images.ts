@@ -11,23 +11,24 @@ import { type Filters, listImages, prunable } from './operations/filters.ts';
 import { findImage, nameKey, namesOf, requireImage, requireImages, withNamedImage } from './operations/find.ts';
 import { importImage } from './operations/import.ts';
 import { loadImages } from './operations/load.ts';
-import { answerLogin, type LoginAnswer } from './operations/login.ts';
 import {
   digestName,
   type HistoryItem,
   historyOf,
   type ImageInspect,
   type ImageSummary,
+  type ImageUsage,
   inspectionOf,
+  sharedSizes,
 } from './operations/present.ts';
 import { Puller } from './operations/pull.ts';
 import { Holds } from './operations/references.ts';
 import { type Removal, type Removed, removeImage } from './operations/remove.ts';
 import { saveImages } from './operations/save.ts';
-import { type ImageUsage, sharedSizes } from './operations/usage.ts';
 import type { ImageEvent, ImagesOptions, ImportOptions, LoadOptions } from './options.ts';
 import { familiarName, parseReference, withDefaultTag } from './reference.ts';
 import { parseCredentials } from './registry/credentials.ts';
+import { answerLogin, type LoginAnswer } from './registry/login.ts';
 import { DEFAULT_TIMEOUTS, HttpTransport } from './registry/transport.ts';
 import { Content } from './store/content.ts';
 

@@ -15,7 +15,6 @@ export { writeArchive } from './operations/archive-writer.ts';
 export type { DistributionInspect } from './operations/distribution.ts';
 export type { Filters } from './operations/filters.ts';
 export type { LoadProgress } from './operations/load.ts';
-export type { LoginAnswer } from './operations/login.ts';
 export type { HistoryItem, ImageInspect, ImageSummary } from './operations/present.ts';
 export type { Removal } from './operations/remove.ts';
 export { onlyImage } from './operations/verify-archive.ts';
@@ -29,5 +28,6 @@ export {
   type Reference,
   withDefaultTag,
 } from './reference.ts';
+export type { LoginAnswer } from './registry/login.ts';
 export { type ProxySettings, proxyFromEnvironment, type RegistrySettings } from './registry/settings.ts';
 export type { ImageLog } from './store/content.ts';

@@ -4,10 +4,17 @@ import type { ContainerLogOptions, ContainerLogRecord } from '../../port/contain
 import type { OutputFrame } from '../../port/exec.ts';
 import { embeddedError } from '../errors.ts';
 import { parseTimeNs } from '../spec/time.ts';
-import { isSameFile, type LogFile, type LogFileId, listLogFiles, openIfThere } from './files.ts';
+import {
+  isSameFile,
+  type LogFile,
+  type LogFileId,
+  type LogPosition,
+  listLogFiles,
+  logEnd,
+  openIfThere,
+} from './files.ts';
 import { asWritten, LineJoiner } from './join.ts';
 import { LineSplitter, type LogLine } from './line.ts';
-import { type LogPosition, logEnd } from './position.ts';
 
 /** What is read of a file at once. */
 const CHUNK_BYTES = 65_536;

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { logEnd } from './position.ts';
+import { logEnd } from './files.ts';
 import { readLog, readOutput } from './reader.ts';
 import { LogKeeper } from './rotator.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { allCapabilities, defaultCapabilities, parseCapabilityMask, resolveCapabilities } from './capabilities.ts';
-import { parseSecurityOptions } from './options.ts';
+import { parseSecurityOptions } from './plan.ts';
 import { limitCeilings, parseLimits, resolveUlimits, UNLIMITED } from './rlimits.ts';
 import { parseSeccompProfile, resolveDefaultSeccomp, resolveSeccomp, type SeccompProfile } from './seccomp.ts';
 

@@ -1,6 +1,6 @@
 import type { Capability } from '../security/capabilities.ts';
 import { maskedPaths, readonlyPaths } from '../security/paths.ts';
-import type { ResolvedMount } from '../volumes/resolved-mount.ts';
+import type { ResolvedMount } from '../volumes/volume-record.ts';
 import type { OciConfig, OciMount, OciProcess, OciResources, OciRlimit, OciSeccomp } from './oci.ts';
 import type { ResolvedUser } from './user.ts';
 

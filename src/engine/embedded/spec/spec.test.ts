@@ -1,16 +1,14 @@
 import { describe, expect, test } from 'vitest';
 import type { ContainerCreate } from '../../port/container.ts';
-import { commandLine } from '../containers/create.ts';
+import { commandLine, logSettings } from '../containers/create.ts';
 import { defaultCapabilities } from '../security/capabilities.ts';
 import { buildConfig, type ContainerPlan } from './build.ts';
 import { mergeEnvironment, shownEnvironment } from './environment.ts';
-import { logSettings } from './log-settings.ts';
 import { hasRecursiveReadOnly, mountRequests, refuseForcedReadOnly } from './mounts.ts';
 import { networkFiles } from './network-files.ts';
 import { encodeOci } from './oci.ts';
-import { resolveResources } from './resources.ts';
+import { resolveResources, resolveSysctls } from './resources.ts';
 import { parseSignal } from './signals.ts';
-import { resolveSysctls } from './sysctls.ts';
 import { parseTimeNs } from './time.ts';
 import { refuseUnbuilt } from './unsupported.ts';
 import { resolveUser } from './user.ts';

@@ -6,7 +6,7 @@ import { ManualClock, SeededRandom } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
 import type { VolumeMessage } from '../../port/volumes.ts';
 import { runCommand } from '../host/command.ts';
-import type { ResolvedMount } from './resolved-mount.ts';
+import type { ResolvedMount } from './volume-record.ts';
 import { ANONYMOUS_LABEL } from './volume-record.ts';
 import { Volumes } from './volumes.ts';
 

@@ -2,14 +2,14 @@ import type { Clock, Random } from '../../../base/index.ts';
 import type { ContainerId } from '../../../model/index.ts';
 import type { EngineFilters, LocalVolume, LocalVolumes, VolumeCreate, VolumeMessage } from '../../port/volumes.ts';
 import type { EngineLog } from '../context.ts';
-import { Listeners } from '../events/listeners.ts';
+import { Listeners } from '../events/event-hub.ts';
 import type { Launcher } from '../host/launcher.ts';
 import { treeSizes } from '../host/tree-size.ts';
 import { checkDriverOptions } from './driver-options.ts';
 import { volumeError } from './errors.ts';
-import type { ResolvedMount } from './resolved-mount.ts';
 import { listFilter, pruneFilter } from './volume-filters.ts';
 import { VolumeMounts } from './volume-mounts.ts';
+import type { ResolvedMount } from './volume-record.ts';
 import { ANONYMOUS_LABEL, checkVolumeName, isMounted, type VolumeRecord } from './volume-record.ts';
 import { type CopySource, VolumeStore } from './volume-store.ts';
 

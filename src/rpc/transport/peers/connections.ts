@@ -5,8 +5,8 @@ import type { Caller } from '../../protocol/method.ts';
 import type { Schedule } from '../agent/memory-transport.ts';
 import type { Hello, Lane, Versions } from '../framing/hello.ts';
 import { Pool } from '../streams/byte-budget.ts';
+import type { SessionHost, SessionLimits } from '../streams/session.ts';
 import { Session } from '../streams/session.ts';
-import type { SessionHost, SessionLimits } from '../streams/session-host.ts';
 import { LaneState } from './channel.ts';
 import type { Arrival, Network, Remote } from './network.ts';
 

@@ -1,4 +1,4 @@
-import { baseError, type Instant, messageOf, type RucheError } from '../../../base/index.ts';
+import { baseError, type Cancel, type Clock, type Instant, messageOf, type RucheError } from '../../../base/index.ts';
 import { rpcError } from '../../errors.ts';
 import type { CallMethod, From } from '../../protocol/method.ts';
 import { frameKinds, LAST, MAX_BODY_BYTES, WHOLE } from '../framing/frames.ts';
@@ -171,4 +171,40 @@ export class ServedCall implements Party, CallContext {
 export function checkSize(kind: string, bytes: Uint8Array): void {
   const limitBytes = MAX_BODY_BYTES - 128;
   if (bytes.length > limitBytes) throw rpcError('message-too-large', { kind, sizeBytes: bytes.length, limitBytes });
+}
+
+/** One alarm for all calls of a connection: most are answered long before theirs, and an alarm each would cost them a third more. */
+export class Deadlines {
+  readonly #clock: Clock;
+  readonly #parties: ReadonlyMap<number, Party>;
+  #alarmAt = Number.POSITIVE_INFINITY;
+  #cancel: Cancel = () => undefined;
+
+  constructor(clock: Clock, parties: ReadonlyMap<number, Party>) {
+    this.#clock = clock;
+    this.#parties = parties;
+  }
+
+  /** The party that has this deadline expires at it, if it is still there. */
+  watch(deadline: Instant): void {
+    if (deadline >= this.#alarmAt) return;
+    this.#cancel();
+    this.#alarmAt = deadline;
+    this.#cancel = this.#clock.after(Math.max(0, deadline - this.#clock.now()), () => this.#expire());
+  }
+
+  stop(): void {
+    this.#cancel();
+  }
+
+  #expire(): void {
+    const now = this.#clock.now();
+    this.#alarmAt = Number.POSITIVE_INFINITY;
+    let next = Number.POSITIVE_INFINITY;
+    for (const party of [...this.#parties.values()]) {
+      if (party.deadline <= now) party.expire?.();
+      else next = Math.min(next, party.deadline);
+    }
+    if (next !== Number.POSITIVE_INFINITY) this.watch(next);
+  }
 }

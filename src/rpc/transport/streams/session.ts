@@ -1,17 +1,16 @@
 import { assert, baseError, type Cancel, type Clock, RucheError } from '../../../base/index.ts';
 import { rpcError } from '../../errors.ts';
 import { decodeRefusal, encodeRefusal } from '../../protocol/error-codec.ts';
-import type { CallMethod, Method, StreamMethod } from '../../protocol/method.ts';
+import type { CallMethod, From, Method, StreamMethod } from '../../protocol/method.ts';
 import type { Schedule } from '../agent/memory-transport.ts';
 import { FrameReader, frameKinds, MAX_BODY_BYTES } from '../framing/frames.ts';
 import { decodeHello, encodeHello, type Hello, type Lane, MAX_HELLO_BYTES, versionConflict } from '../framing/hello.ts';
 import type { Link } from '../link.ts';
-import { type CallOptions, checkSize, PendingCall } from './calls.ts';
-import { Deadlines } from './deadlines.ts';
+import type { Pool } from './byte-budget.ts';
+import { type CallOptions, checkSize, Deadlines, PendingCall } from './calls.ts';
 import { FLOW, MessageStream, PIECE_COST_BYTES, type Stream } from './message-stream.ts';
 import { Outbox } from './send-queue.ts';
-import { Serving } from './server.ts';
-import type { SessionHost, SessionLimits } from './session-host.ts';
+import { type Service, Serving } from './server.ts';
 import type { Carrier, Party, Source } from './stream-handler.ts';
 
 /** Bytes of streams that may be under way: what a call waits for at most. 10 ms on a 100 Mbit link; bulk has nobody to hold up. */
@@ -379,4 +378,31 @@ export class Session implements Carrier {
 
 function odd(problem: string): RucheError {
   return rpcError('frame-refused', { problem });
+}
+
+/** What the other side may ask for; a stranger much less than a node. */
+export interface SessionLimits {
+  /** Calls and streams that are worked on at once. */
+  readonly served: number;
+  /** Calls and streams in a second, refused ones too: then it is cut. */
+  readonly asked: number;
+  /** Bytes that wait for a side that does not read: then it is cut. */
+  readonly waitingBytes: number;
+  /** Where its unfinished messages come from a pool that it shares with others. */
+  readonly unfinished?: Pool;
+}
+
+/** Whose connection it is: knows what the other side may do, and hears what it did. */
+export interface SessionHost {
+  /** Throws why the other side may not call this. */
+  admit(name: string, session: Session): { readonly service: Service; readonly from: From };
+  /** Both have said who they are, and understand each other. */
+  greeted(session: Session): void;
+  /** The other side did what it must not. */
+  refused(session: Session, method: string | undefined, why: RucheError): void;
+  /** A handler failed, which is a bug here. */
+  failed(method: string, error: unknown): void;
+  /** The other side needs a bulk connection and can't open one itself. */
+  dial(session: Session): void;
+  closed(session: Session, why: RucheError): void;
 }

@@ -1,8 +1,7 @@
 import { Socket } from 'node:net';
 import { expect, test } from 'vitest';
 import { ManualClock, SeededRandom } from '../../../base/index.ts';
-import { Gate, keyOf } from './connection-limiter.ts';
-import { HandshakeTurns } from './handshake-queue.ts';
+import { Gate, HandshakeTurns, keyOf } from './connection-limiter.ts';
 
 /** Four handshakes begin in a turn, which takes so long, ms. */
 const TURN_MS = 4;
@@ -52,4 +51,27 @@ test('agents that come back at once, more than there is room for, are in when th
 
 test('those behind one address are in as soon as their pauses let them: nobody goes just before his turn', async () => {
   expect(await comeBack(1_000, () => '192.0.2.1')).toBeLessThan(10_000);
+});
+
+const turn = () => new Promise((resolve) => setImmediate(resolve));
+
+test('handshakes begin some at a time, and one address does not hold up the next', async () => {
+  const turns = new HandshakeTurns();
+  const begun: string[] = [];
+  const wait = (address: string, name: string) => turns.wait(address, () => begun.push(name) > 0);
+  for (let at = 0; at < 6; at++) wait('a', `a${at}`);
+  wait('b', 'b');
+  expect(begun).toEqual([]);
+  await turn();
+  expect(begun).toEqual(['a0', 'b', 'a1', 'a2']);
+  await turn();
+  expect(begun.slice(4)).toEqual(['a3', 'a4', 'a5']);
+});
+
+test('who has gone meanwhile takes nobody the turn', async () => {
+  const turns = new HandshakeTurns();
+  const begun: number[] = [];
+  for (let at = 0; at < 40; at++) turns.wait('a', () => at >= 30 && begun.push(at) > 0);
+  await turn();
+  expect(begun).toEqual([30, 31, 32, 33]);
 });

@@ -5,9 +5,8 @@ import { peerOf } from '../../../model/index.ts';
 import { rpcError } from '../../errors.ts';
 import type { Arrival } from '../peers/network.ts';
 import type { Peers } from '../peers/peers.ts';
-import { Gate, type GateLimits, keyOf, placeNameOf } from './connection-limiter.ts';
+import { Gate, type GateLimits, HandshakeTurns, keyOf, placeNameOf } from './connection-limiter.ts';
 import { type ReadShown, remoteOf, strict } from './credentials.ts';
-import { HandshakeTurns } from './handshake-queue.ts';
 import { TlsLink } from './link.ts';
 
 /** Connections in all; beyond that the kernel's are closed at once. 12,000 agents with two each, 30 KB apiece. */

@@ -1,4 +1,4 @@
-import type { Digest } from '../digest.ts';
+import { type Digest, isDigest } from '../digest.ts';
 import type { RunConfig } from '../documents/image-config.ts';
 import { familiarName, familiarRepository, type Reference } from '../reference.ts';
 import type { Content } from '../store/content.ts';
@@ -154,4 +154,25 @@ function graphDriverOf(content: Content, id: Digest): ImageInspect['GraphDriver'
   const [top = '', ...lower] = content.lowerDirectories(content.config(id));
   const Data = lower.length === 0 ? { UpperDir: top } : { LowerDir: lower.join(':'), UpperDir: top };
   return { Name: 'overlay2', Data };
+}
+
+/** A part of the answer of `GET /system/df`. */
+export interface ImageUsage {
+  /** Bytes of the files of all layers, each counted once. */
+  readonly LayersSize: number;
+  readonly Images: readonly ImageSummary[];
+}
+
+/** Bytes of those layers of an image that others have, too. */
+export function sharedSizes(content: Content): (id: string) => number {
+  const users = new Map<Digest, number>();
+  for (const [id, image] of content.state.images) {
+    if (image.isRemoved === true) continue;
+    for (const diffId of new Set(content.config(id).diffIds)) users.set(diffId, (users.get(diffId) ?? 0) + 1);
+  }
+  return (id) => {
+    if (!isDigest(id)) return 0;
+    const shared = [...new Set(content.config(id).diffIds)].filter((diffId) => (users.get(diffId) ?? 0) > 1);
+    return shared.reduce((sum, diffId) => sum + content.layer(diffId).sizeBytes, 0);
+  };
 }

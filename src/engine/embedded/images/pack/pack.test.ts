@@ -5,8 +5,8 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { parseImageConfig } from '../documents/image-config.ts';
 import { type ArchiveBlob, type ArchiveImage, writeArchive } from '../operations/archive-writer.ts';
 import { membersOf } from '../testing/archive.ts';
-import { parseLibraries } from './libraries.ts';
 import { type PackedFiles, packImages } from './pack.ts';
+import { parseLibraries } from './programs.ts';
 
 let directory: string;
 let folder: string;

@@ -1,11 +1,11 @@
 import { STATUS_CODES } from 'node:http';
 import { messageOf, RucheError } from '../../../../base/index.ts';
+import { readDocument } from '../documents/json.ts';
 import { imageError } from '../errors.ts';
 import { DEFAULT_DOMAIN } from '../reference.ts';
-import { parseChallenge } from './challenge.ts';
-import { basicAuthorization, type Credentials } from './credentials.ts';
+import { authConfigSchema, basicAuthorization, type Credentials, credentialsIn } from './credentials.ts';
 import { type Endpoint, endpointsOf, type RegistrySettings } from './settings.ts';
-import { fetchToken, type TokenAnswer } from './token.ts';
+import { fetchToken, parseChallenge, type TokenAnswer } from './token.ts';
 import { discard, type HttpAnswer, type HttpTransport } from './transport.ts';
 
 export interface LoginParts {
@@ -94,4 +94,19 @@ function refusedByTokenServer({ status, words }: TokenAnswer & { readonly kind: 
 
 function failed(why: string, cause?: unknown): RucheError {
   return imageError('registry-login-failed', { why, cause });
+}
+
+/** The answer of `POST /auth`. */
+export interface LoginAnswer {
+  readonly Status: string;
+  /** Stands for the password from then on; empty where the registry gives none. */
+  readonly IdentityToken: string;
+}
+
+/** Checks the credentials in a document of the Engine API's type AuthConfig at the registry that it names. */
+export async function answerLogin(document: object, parts: Omit<LoginParts, 'credentials'>): Promise<LoginAnswer> {
+  const fields = readDocument(authConfigSchema, document, 'the body');
+  const credentials = credentialsIn(fields);
+  const identityToken = await login(fields.serveraddress ?? '', { ...parts, credentials });
+  return { Status: 'Login Succeeded', IdentityToken: identityToken ?? '' };
 }

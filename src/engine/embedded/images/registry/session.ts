@@ -1,10 +1,9 @@
 import type { Clock, Instant } from '../../../../base/index.ts';
 import type { Reference } from '../reference.ts';
-import { type Challenge, parseChallenge } from './challenge.ts';
 import { basicAuthorization, type Credentials, isAnonymous } from './credentials.ts';
 import { errorOfTokenRefusal } from './response-errors.ts';
 import type { Endpoint } from './settings.ts';
-import { fetchToken } from './token.ts';
+import { type Challenge, fetchToken, parseChallenge } from './token.ts';
 import { discard, type HttpAnswer, type HttpRequest, type HttpTransport } from './transport.ts';
 
 /** A token is renewed this long before its end, so that none ends on its way. */

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { parseChallenge } from './challenge.ts';
 import { parseCredentials } from './credentials.ts';
 import { endpointsOf, proxyFor, type RegistrySettings } from './settings.ts';
+import { parseChallenge } from './token.ts';
 
 const settings: RegistrySettings = {
   insecureRegistries: ['plain.local:5000', '10.1.0.0/16', 'fd00::/8'],

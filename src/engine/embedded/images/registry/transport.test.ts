@@ -8,8 +8,7 @@ import { join } from 'node:path';
 import * as x509 from '@peculiar/x509';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { NO_REGISTRIES, never, type TestStore, testStore } from '../testing/store.ts';
-import { loadCertificates } from './certificates.ts';
-import { DEFAULT_TIMEOUTS, HttpTransport, smallBody } from './transport.ts';
+import { DEFAULT_TIMEOUTS, HttpTransport, loadCertificates, smallBody } from './transport.ts';
 
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 let store: TestStore;

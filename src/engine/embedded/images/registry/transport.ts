@@ -1,8 +1,9 @@
-import { createSecureContext, type SecureContext } from 'node:tls';
+import { readdir, readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { createSecureContext, getCACertificates, type SecureContext } from 'node:tls';
 import type { Dispatcher } from 'undici';
 import { messageOf, RucheError } from '../../../../base/index.ts';
 import { imageError } from '../errors.ts';
-import { loadCertificates } from './certificates.ts';
 import { proxyFor, type RegistrySettings } from './settings.ts';
 
 /** Registries send a blob's reader on to a store of theirs; more hops than this are a loop. */
@@ -257,4 +258,37 @@ export function reasonOf(error: unknown): string {
 function addressOf(error: NodeJS.ErrnoException): string {
   const { address, port } = error as { address?: string; port?: number }; // Node sets both on errors of connect
   return address === undefined ? '' : `${address.includes(':') ? `[${address}]` : address}:${port}`;
+}
+
+export interface TlsFiles {
+  /** Certificates of authorities, PEM: the system's and those given for this host. */
+  readonly ca: readonly string[];
+  readonly cert?: string;
+  readonly key?: string;
+}
+
+/** What `<directory>/<host>` holds for TLS; a host without a folder has the system's authorities only. */
+export async function loadCertificates(directory: string, host: string): Promise<TlsFiles> {
+  const folder = join(directory, host);
+  const names = await listOf(folder);
+  const own = await Promise.all(
+    names.filter((name) => name.endsWith('.crt')).map((name) => readFile(join(folder, name), 'utf8')),
+  );
+  const ca = [...new Set([...getCACertificates('default'), ...getCACertificates('system'), ...own])];
+  const cert = names.find((name) => name.endsWith('.cert') && names.includes(name.replace(/\.cert$/, '.key')));
+  if (cert === undefined) return { ca };
+  return {
+    ca,
+    cert: await readFile(join(folder, cert), 'utf8'),
+    key: await readFile(join(folder, cert.replace(/\.cert$/, '.key')), 'utf8'),
+  };
+}
+
+async function listOf(folder: string): Promise<readonly string[]> {
+  try {
+    return (await readdir(folder)).sort();
+  } catch (error) {
+    if (error instanceof Error && 'code' in error && (error.code === 'ENOENT' || error.code === 'ENOTDIR')) return [];
+    throw error;
+  }
 }

@@ -1,6 +1,5 @@
 import { assert } from '../../../../base/index.ts';
-import { BARE_HEADER, BLOCK_BYTES, type TarHeader, type TarKind } from './header.ts';
-import { encodePax, XATTR_PREFIX } from './pax.ts';
+import { BARE_HEADER, BLOCK_BYTES, encodePax, type TarHeader, type TarKind, XATTR_PREFIX } from './header.ts';
 
 const TYPE_FLAGS: Readonly<Record<TarKind, string>> = {
   file: '0',

@@ -1,8 +1,15 @@
 import type { RucheError } from '../../../../base/index.ts';
 import { embeddedError } from '../../errors.ts';
 import { ByteReader } from './byte-reader.ts';
-import { BLOCK_BYTES, decodeHeader, type RawHeader, type TarHeader, type TarKind } from './header.ts';
-import { decodePax, XATTR_PREFIX } from './pax.ts';
+import {
+  BLOCK_BYTES,
+  decodeHeader,
+  decodePax,
+  type RawHeader,
+  type TarHeader,
+  type TarKind,
+  XATTR_PREFIX,
+} from './header.ts';
 
 /** Names and attributes of one member; Linux allows 64 KiB for one attribute, so that this holds many. */
 const MAX_EXTENDED_HEADER_BYTES = 1024 * 1024;

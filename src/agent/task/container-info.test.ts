@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { TaskId } from '../../model/index.ts';
 import { encodeAgentMessage } from '../../rpc/index.ts';
 import { MAX_BATCH_STATUSES } from '../session/session.ts';
-import { errorText, MAX_ERROR_CHARACTERS } from './error-text.ts';
+import { errorText, MAX_ERROR_CHARACTERS } from './container-info.ts';
 
 test('a batch of the longest errors fits a message', () => {
   const Err = errorText('\u4e16'.repeat(1_000_000));

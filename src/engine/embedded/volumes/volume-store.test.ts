@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { isRetryable } from '../../../base/index.ts';
-import { copyFailure } from './copy-failure.ts';
+import { copyFailure } from './volume-store.ts';
 
 const target = { name: 'data', directory: '/var/lib/ruche/volumes', isDevice: false };
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { parseIoStat, parseThrottledBytes } from './block-io.ts';
+import { parseIoStat, parseThrottledBytes } from './stats.ts';
 
 const entries = [
   { major: 254, minor: 16, op: 'read', value: 83_723_264 },

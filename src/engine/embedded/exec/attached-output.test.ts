@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { PacketDump } from './packet-dump.ts';
+import { PacketDump } from './attached-output.ts';
 
 const text = [
   '2026/11/21 14:04:28 socat[2] N starting data transfer loop with FDs [5,5] and [6,6]',

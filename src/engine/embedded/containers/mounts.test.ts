@@ -3,7 +3,7 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { socketFor } from './api-socket.ts';
+import { socketFor } from './mounts.ts';
 
 test("our socket stands in Docker's place where no Docker Engine has its own, and nowhere else", async () => {
   const directory = await mkdtemp(join(tmpdir(), 'ruche-socket-'));

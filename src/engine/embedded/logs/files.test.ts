@@ -2,7 +2,7 @@ import { appendFileSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { logEnd } from './position.ts';
+import { logEnd } from './files.ts';
 import { readLog } from './reader.ts';
 
 let directory: string;
