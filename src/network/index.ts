@@ -1,8 +1,9 @@
 /**
- * Networks of tasks. `plan` is pure: what a node knows of its networks in, what its kernel is to hold out, and the difference between that and
- * what it holds. `kernel` reads and changes it by the system's own programs, in batches, as `NodeNetworks` asks. `keeper` is a process that
- * outlives the daemon, for what tasks need at any time: `names` runs in it. Also what a machine has and reaches by itself, which no network of
- * a cluster may overlap. Knows nothing of engines, services or stores.
+ * Container networking on one node. This package knows nothing about engines, services or the store.
+ * - `NodeNetworks` is the entry point. `NetworkReconciler` applies its `NetworkState` whenever `ReconcileLoop` runs a pass.
+ * - `plan/` is pure. It turns the desired state into a plan for the kernel, and diffs that against the actual state.
+ * - `kernel/`, `firewall/` and `wireguard/` read and change the host with system tools, in batches.
+ * - `netd/` is a process that outlives the daemon. It runs the DNS server (`dns/`) and binds published ports (`ports/`).
  */
 
 export { DeviceLinks } from './device-links.ts';
@@ -20,8 +21,8 @@ export { kernelSwitches } from './kernel/sysctls.ts';
 export { type Follow, KernelWatch } from './kernel/watch.ts';
 export { NodeKeeper } from './netd/supervisor.ts';
 export { NodeBridges } from './node-bridges.ts';
+export type { NodeNetworksOptions } from './node-networks.ts';
 export { NodeNetworks } from './node-networks.ts';
-export type { NodeNetworksOptions } from './node-networks-options.ts';
 export type { ContainerPlace } from './plan/build-desired-state.ts';
 export { endedConnections } from './plan/conntrack.ts';
 export { aloneTasks } from './plan/default-bridge.ts';

@@ -4,7 +4,7 @@ import { messageOf, type RucheError } from '../base/index.ts';
 import type { NetworkFact, NodeId, TaskId } from '../model/index.ts';
 import { osError, replaceFile } from '../os/index.ts';
 import { networkError } from './errors.ts';
-import type { NodeNetworksOptions } from './node-networks-options.ts';
+import type { NodeNetworksOptions } from './node-networks.ts';
 import { type BridgeLeases, type BridgeSurroundings, displacedTasks, withBridges } from './plan/bridges.ts';
 
 // {"version":1,"leases":{NETWORK:{"pools":…,"tasks":…}}}

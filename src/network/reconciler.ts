@@ -1,0 +1,289 @@
+import { type Clock, messageOf, Unavailable } from '../base/index.ts';
+import type { NetworkId, TaskId } from '../model/index.ts';
+import type { Firewall } from './firewall/firewall.ts';
+import type { MachineHold } from './kernel/host-lock.ts';
+import type { NetworkKernel } from './kernel/kernel.ts';
+import type { KernelWatch } from './kernel/watch.ts';
+import type { NodeKeeper, Wanted } from './netd/supervisor.ts';
+import type { NetworkState, NetworkStateOptions } from './network-state.ts';
+import { JoiningTasks } from './pending-joins.ts';
+import { namespaceOf, ownKeysIn } from './plan/build-desired-state.ts';
+import { endedConnections } from './plan/conntrack.ts';
+import { hasLinks, hasNetworks, type KnownNetworks } from './plan/desired-state.ts';
+import { planNode, sharedPart } from './plan/plan.ts';
+import { isEncrypted } from './plan/wireguard.ts';
+import { planWithoutNft, wholeRelay } from './plan/without-nft.ts';
+import { ClusterPorts } from './ports/ingress-ports.ts';
+import { ReconcileLoop } from './reconcile-loop.ts';
+import type { TunnelKeys } from './wireguard/keys.ts';
+
+/** Retry interval for a port that another process on the host is using. */
+const PORT_CONFLICT_RETRY_MS = 5_000;
+
+/** Interval of the full resync that finds drift for which the kernel sent no event. A resync costs 10 ms of CPU per task. */
+const RESYNC_MS = 120_000;
+
+/** Resync interval while a task is excluded because its own changes to its namespace break the plan. */
+const EXCLUDED_RESYNC_MS = 30_000;
+
+export interface ReconcilerOptions extends Omit<NetworkStateOptions, 'left'> {
+  /** Whether the kernel supports tproxy. Called for each change. */
+  readonly hasTproxy: () => Promise<boolean>;
+  readonly kernel: Pick<
+    NetworkKernel,
+    'make' | 'runAll' | 'linksUp' | 'doubt' | 'hasSandboxes' | 'leftOut' | 'whyLeftOut'
+  >;
+  /** Keeps other daemons out of the host's namespace, and restores its settings when this node leaves. */
+  readonly hold: Pick<MachineHold, 'take' | 'isOurs' | 'release' | 'giveBack' | 'closedLinks' | 'forwardsForUs'>;
+  /** The CIDR ranges that the host currently has routes to. */
+  readonly reached: () => readonly string[];
+  /** Detects changes that other processes make. */
+  readonly watch: Pick<KernelWatch, 'expect' | 'attend' | 'close' | 'namespaces'>;
+  readonly keeper: Pick<NodeKeeper, 'isThere' | 'keep' | 'keepPorts' | 'end' | 'close'>;
+  /** The host's firewall, which other software also manages. */
+  readonly firewall: Pick<Firewall, 'isThere' | 'open' | 'close' | 'remove'>;
+  /** Undefined if the host has no WireGuard. The scheduler then places no task here that needs encryption. */
+  readonly tunnelKeys?: Pick<TunnelKeys, 'turn' | 'tell'> | undefined;
+  readonly clock: Clock;
+  readonly log: { warn(fields: Readonly<Record<string, unknown>>, message: string): void };
+}
+
+/** Brings the kernel, the firewall and netd in line with a `NetworkState`, and notifies the tasks that wait for their networks. */
+export class NetworkReconciler {
+  readonly #options: ReconcilerOptions;
+  readonly #state: NetworkState;
+  readonly #loop: ReconcileLoop;
+  readonly #joins = new JoiningTasks();
+  readonly #ingressPorts: ClusterPorts;
+  #applied: KnownNetworks | undefined;
+  /** The kernel is left alone until this daemon or an earlier one has had a network. */
+  #hasHadNetworks = false;
+  #isLeaving = false;
+  /** What was last logged, so that retries do not repeat it. The kernel replaces the set whenever it retries those namespaces. */
+  #loggedExclusions: ReadonlySet<string> = new Set();
+  #loggedError: string | undefined;
+
+  /** @param onPortConflicts Called when `portConflicts` has changed. */
+  constructor(options: ReconcilerOptions, state: NetworkState, onPortConflicts: () => void) {
+    const { clock, kernel, log, watch } = options;
+    this.#options = options;
+    this.#state = state;
+    this.#loop = new ReconcileLoop({
+      clock,
+      reconcile: () => this.#runPass(),
+      // Unwatched namespaces have only a link to the host, so they are normally not worth reading.
+      onResync: () => this.resync(kernel.leftOut.size > 0 ? undefined : watch.namespaces),
+    });
+    this.#ingressPorts = new ClusterPorts(state.ports, (ports) => {
+      if (ports.length > 0) log.warn({ ports }, 'published ports stay with programs of this machine');
+      onPortConflicts();
+    });
+  }
+
+  /** Ingress ports, such as `tcp/22`, that this node cannot publish because another process is using them. */
+  get portConflicts(): readonly string[] {
+    return this.#ingressPorts.kept;
+  }
+
+  /** Reports that the managers' records have changed. Nothing is applied before the first call. */
+  update(): void {
+    this.#loop.update();
+  }
+
+  /** Reports that a node-local allocation has changed. */
+  trigger(): void {
+    this.#loop.trigger();
+  }
+
+  /** Resolves when every earlier `update` is applied, however many attempts that takes. */
+  applied(): Promise<void> {
+    return this.#loop.applied();
+  }
+
+  /** Reads these namespaces (by default, all) from the kernel again and repairs any drift. */
+  resync(namespaces?: readonly string[]): void {
+    this.#options.kernel.doubt(namespaces);
+    this.#loop.trigger();
+  }
+
+  /** Resolves when the task is attached to the networks. Rejects if a pass fails or `signal` aborts. */
+  join(taskId: TaskId, networks: readonly NetworkId[], signal: AbortSignal): Promise<void> {
+    const joined = this.#joins.add(taskId, networks, signal);
+    this.#loop.trigger();
+    return joined;
+  }
+
+  /** Has netd bind the reserved ports. Returns those that other processes are using. */
+  bindPorts(): Promise<readonly string[]> {
+    return this.#options.keeper.keepPorts(this.#netdConfig());
+  }
+
+  /** Removes all networks and restores the host's settings. */
+  async leave(): Promise<void> {
+    this.#state.allocations.endReadiness();
+    this.#state.records = new Map();
+    this.#isLeaving = true;
+    try {
+      this.#loop.update();
+      // A join without networks settles with the next pass.
+      await this.#joins.add('' as TaskId, []);
+      await this.#options.hold.giveBack();
+    } finally {
+      this.#isLeaving = false;
+    }
+  }
+
+  /** Stops reconciling until the next `update`. The kernel state and netd stay in place. */
+  close(): void {
+    const { firewall, hold, keeper, watch } = this.#options;
+    this.#loop.close();
+    keeper.close();
+    watch.close();
+    firewall.close();
+    hold.release();
+  }
+
+  /** Reconciles once and settles the joins that were pending at the start. Returns whether the pass succeeded. */
+  async #runPass(): Promise<boolean> {
+    const { kernel, log } = this.#options;
+    const pending = this.#joins.all;
+    try {
+      const applied = await this.#reconcile();
+      this.#rejectExcludedTasks();
+      const joined = this.#joins.takeJoined(pending, applied);
+      void kernel.linksUp().then(() => {
+        for (const { resolve } of joined) resolve();
+      });
+      this.#loggedError = undefined;
+      return true;
+    } catch (cause) {
+      const error = messageOf(cause);
+      if (error !== this.#loggedError) log.warn({ error }, 'networks not as planned');
+      this.#loggedError = error;
+      this.#joins.reject(pending, cause);
+      return false;
+    }
+  }
+
+  /** Fails the joins of tasks whose namespaces the kernel had to skip. */
+  #rejectExcludedTasks(): void {
+    const { kernel, log, owner } = this.#options;
+    const { leftOut: excluded, whyLeftOut: cause } = kernel;
+    const error = new Unavailable('network-not-as-planned', { cause });
+    if (excluded.size > 0 && excluded !== this.#loggedExclusions)
+      log.warn({ namespaces: [...excluded], error: error.message }, 'tasks are left out of their networks');
+    this.#loggedExclusions = excluded;
+    this.#joins.refuse(({ taskId }) => excluded.has(namespaceOf(owner, taskId)), error);
+  }
+
+  /** Returns the state that was applied. */
+  async #reconcile(): Promise<KnownNetworks> {
+    const { firewall, hold, keeper, kernel, lacksNft, watch } = this.#options;
+    // A plan without nftables has no sandboxes, so applying it would disconnect the tasks that still use them.
+    if (lacksNft && !this.#isLeaving && (await kernel.hasSandboxes())) throw new Unavailable('nft-gone');
+    const desired = await this.#desiredState();
+    this.#hasHadNetworks ||=
+      hasNetworks(desired) || keeper.isThere || hold.forwardsForUs || (await kernel.hasSandboxes());
+    if (!this.#hasHadNetworks) return desired;
+    if (!hasNetworks(desired) && !(await hold.isOurs())) {
+      // Another daemon took over the host while this one was down and had no networks.
+      await keeper.end();
+      return desired;
+    }
+    await hold.take();
+    // netd and the firewall rules go before the sandboxes, because after a crash the sandboxes tell the next daemon to clean up.
+    if (!hasNetworks(desired)) await Promise.all([keeper.end(), firewall.remove()]);
+    const applied = await this.#applyWithTunnelFallback(desired);
+    if (!this.#needsRules(desired) || this.#loop.isClosed) {
+      this.#loop.cancelResync();
+      return applied;
+    }
+    this.#loop.scheduleResync(kernel.leftOut.size > 0 ? EXCLUDED_RESYNC_MS : RESYNC_MS);
+    void watch.attend();
+    if (hasNetworks(desired)) await Promise.all([this.#updateNetd(), firewall.open()]);
+    return applied;
+  }
+
+  /** Rotates the WireGuard keys if due, reserves the ingress ports, and returns the desired state without conflicting ports. */
+  async #desiredState(): Promise<KnownNetworks> {
+    const state = this.#state;
+    await state.restore();
+    const tunnels = await this.#options.tunnelKeys?.turn(ownKeysIn(state.records.values(), state.nodeId));
+    state.reclaimPortsOfRunningTasks();
+    const desired = await this.#ingressPorts.claim(state.desired(tunnels));
+    if (this.portConflicts.length > 0) this.#loop.requeueAfter(PORT_CONFLICT_RETRY_MS);
+    else this.#loop.cancelRequeue();
+    return desired;
+  }
+
+  /**
+   * If a new tunnel cannot be created, usually because another process has its port, applies the state without it. Only encrypted
+   * networks are then affected. Returns the state that was applied.
+   */
+  async #applyWithTunnelFallback(desired: KnownNetworks): Promise<KnownNetworks> {
+    const { log, tunnelKeys } = this.#options;
+    const { tunnels = [] } = desired;
+    try {
+      await this.#apply(desired);
+      tunnelKeys?.tell();
+      if (tunnels.length === 0) this.#rejectEncryptedJoins(desired, new Unavailable('wireguard-missing'));
+      return desired;
+    } catch (error) {
+      const appliedKeys = new Set(this.#applied?.tunnels?.map(({ publicKey }) => publicKey));
+      const existing = tunnels.filter(({ publicKey }) => appliedKeys.has(publicKey));
+      if (existing.length === tunnels.length || !desired.networks.some(isEncrypted)) throw error;
+      log.warn({ error: messageOf(error) }, 'tunnel of encrypted networks not made');
+      const fallback = { ...desired, tunnels: existing };
+      await this.#apply(fallback);
+      if (existing.length === 0) this.#rejectEncryptedJoins(desired, error);
+      this.#loop.requeueAfter(PORT_CONFLICT_RETRY_MS);
+      return fallback;
+    }
+  }
+
+  async #apply(desired: KnownNetworks): Promise<void> {
+    const { firewall, hasTproxy, kernel, lacksNft, reached, watch } = this.#options;
+    const servesIngress = desired.networks.some(({ published, tasks }) => published !== undefined && tasks.length > 0);
+    const lacksTproxy = servesIngress && !(await hasTproxy());
+    const host = { closedLinks: this.#closedLinks, hasFirewall: firewall.isThere, lacksTproxy };
+    const plan = lacksNft ? planWithoutNft(desired) : planNode({ ...desired, ...host, reached: reached() });
+    if (this.#needsRules(desired)) watch.expect(sharedPart(plan, desired));
+    else watch.close();
+    await kernel.make(plan);
+    await kernel.runAll(endedConnections(this.#applied, desired));
+    this.#applied = desired;
+  }
+
+  /** Rules are needed even without networks for as long as IP forwarding is enabled on Ruche's behalf. */
+  #needsRules(desired: KnownNetworks): boolean {
+    return hasNetworks(desired) || this.#closedLinks.length > 0;
+  }
+
+  get #closedLinks(): readonly string[] {
+    return this.#isLeaving ? [] : this.#options.hold.closedLinks;
+  }
+
+  #rejectEncryptedJoins({ networks }: KnownNetworks, reason: unknown): void {
+    const encrypted = new Set(networks.filter(isEncrypted).map(({ id }) => id));
+    this.#joins.refuse((task) => task.networks.some((id) => encrypted.has(id)), reason);
+  }
+
+  #netdConfig(): Wanted {
+    const { lacksNft, publishAddresses: addresses } = this.#options;
+    const { records: facts, nodeId, ports } = this.#state;
+    const isLinked = this.#applied !== undefined && hasLinks(this.#applied);
+    // The relay follows the desired state, because the netd of an earlier daemon is configured before anything is applied.
+    const relay = lacksNft ? wholeRelay(this.#state.desired()) : undefined;
+    return { facts, nodeId, ports: ports.owners, addresses, isLinked, relay };
+  }
+
+  /** Tasks can run without DNS, so a failure does not fail the pass. The supervisor of netd retries on its own. */
+  async #updateNetd(): Promise<void> {
+    const { keeper, log } = this.#options;
+    try {
+      await keeper.keep(this.#netdConfig());
+    } catch (error) {
+      log.warn({ error: messageOf(error) }, 'names of services are not answered');
+    }
+  }
+}
