@@ -21,10 +21,9 @@ export {
   statesOf,
 } from './lab.ts';
 export { hostCommand } from './plan/daemon.ts';
-export { type Host, hostOf, hostsOf, type Lab, type LabWish, requireName } from './plan/lab.ts';
+export { type Host, hostOf, hostsOf, type Lab, type LabWish, parseSize, requireName } from './plan/lab.ts';
 export { addressOf, fileOf, KEPT_IMAGES, pathsOf } from './plan/names.ts';
 export { parseGroups } from './plan/partition.ts';
-export { parseSize } from './plan/size.ts';
 export { requireMachine } from './prerequisites.ts';
 export { cutPower } from './processes.ts';
 export { findLab, followLab, listLabs } from './state.ts';

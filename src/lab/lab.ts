@@ -1,13 +1,15 @@
+import { randomUUID } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { assert } from '../base/index.ts';
 import { runBatch } from './command.ts';
 import { labError } from './errors.ts';
 import { type DaemonSource, isUp, startDaemon } from './hosts.ts';
-import { hasNetwork, makeNetwork, removeNetwork } from './network.ts';
+import { hasNetwork, makeNetwork, removeNetwork, renewNetwork } from './network.ts';
 import { type Host, isWished, type Lab, type LabWish } from './plan/lab.ts';
 import { pathsOf } from './plan/names.ts';
 import { cableBatch, partitionBatch, passingBatches } from './plan/network.ts';
 import { partedPairs, partitionText } from './plan/partition.ts';
-import { boot, isOff, markOff } from './power.ts';
 import {
   cutPower,
   isLabCommand,
@@ -17,7 +19,7 @@ import {
   stopDaemon,
   stopPortForwarder,
 } from './processes.ts';
-import { claimLab, forgetLab, listLabs, writeLab } from './state.ts';
+import { claimLab, forgetLab, listLabs, unmountBelow, writeLab } from './state.ts';
 import { initSwarm, joinSwarm, untilBack } from './swarm.ts';
 
 export interface BuildOptions extends DaemonSource {
@@ -174,4 +176,27 @@ export function statesOf(lab: Lab): Promise<HostState[]> {
 /** Refuses to change a lab that another process is building: it would go on with it. */
 export function requireNoBuilder({ name, builder }: Lab): void {
   if (builder !== undefined && isLabCommand(builder)) throw labError('lab-being-built', { name, pid: builder });
+}
+
+/** Notes that the power of a host was cut: its next daemon finds a machine that was restarted. */
+async function markOff(lab: Lab, host: Host): Promise<void> {
+  const { directory, bootMark, off } = pathsOf(lab, host);
+  await mkdir(directory, { recursive: true, mode: 0o755 });
+  await writeFile(off, '');
+  await writeFile(bootMark, `${randomUUID()}\n`);
+}
+
+function isOff(lab: Lab, host: Host): boolean {
+  return existsSync(pathsOf(lab, host).off);
+}
+
+/** Takes from a host that is off what a machine has in its memory: secrets, links and rules. It is off until all of that is done. */
+export async function boot(lab: Lab, host: Host): Promise<void> {
+  const { run, off } = pathsOf(lab, host);
+  // What `lab exec` began there meanwhile would stay in a network that nobody finds any more.
+  await cutPower(lab, [host]);
+  await renewNetwork(lab, host);
+  await unmountBelow(run);
+  await rm(run, { recursive: true, force: true });
+  await rm(off);
 }

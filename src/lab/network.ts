@@ -1,12 +1,12 @@
 import { existsSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
-import { runBatch } from './command.ts';
-import { leaveFirewall, passFirewall } from './firewall.ts';
+import { runBatch, runCommand } from './command.ts';
 import { forward, stopForwarding } from './forwarding.ts';
+import { type Resolver, resolverBatches, resolverOf } from './plan/dns.ts';
 import type { Host, Lab } from './plan/lab.ts';
 import { isNamespaceOf, keyOf } from './plan/names.ts';
 import { namespaceRemoval, networkPlan, removalPlan, renewalPlan } from './plan/network.ts';
-import { type Resolver, resolverBatches, resolverOf } from './plan/dns.ts';
+import { isHere } from './prerequisites.ts';
 import { ownersOf } from './processes.ts';
 import { codeOf, noneIfAbsent } from './state.ts';
 
@@ -65,4 +65,31 @@ function allNamespaces(): Promise<string[]> {
 /** Whether it is there; a reboot takes it. */
 export function hasNetwork(lab: Lab): boolean {
   return existsSync(`/run/netns/${keyOf(lab)}`);
+}
+
+/** What the lab's hosts send, and what comes back. */
+const rulesOf = (link: string): readonly (readonly string[])[] => [
+  ['-i', link, '-j', 'ACCEPT'],
+  ['-o', link, '-m', 'conntrack', '--ctstate', 'RELATED,ESTABLISHED', '-j', 'ACCEPT'],
+];
+
+/**
+ * Lets a lab through a firewall that drops what the machine forwards unless a rule takes it, as Docker and ufw set it up. Leaves others
+ * alone, also those that are not made with iptables.
+ */
+async function passFirewall(link: string): Promise<void> {
+  if (!(await isHere('iptables'))) return;
+  if (!(await forwardRules()).includes('-P FORWARD DROP')) return;
+  for (const rule of rulesOf(link)) await runCommand(['iptables', '-w', '-I', 'FORWARD', ...rule]);
+}
+
+/** Takes back what names the lab's link. */
+async function leaveFirewall(link: string): Promise<void> {
+  if (!(await isHere('iptables'))) return;
+  const ours = (await forwardRules()).filter((rule) => rule.split(' ').includes(link));
+  for (const rule of ours) await runCommand(['iptables', '-w', ...rule.replace('-A', '-D').split(' ')]);
+}
+
+async function forwardRules(): Promise<string[]> {
+  return (await runCommand(['iptables', '-w', '-S', 'FORWARD'])).split('\n');
 }

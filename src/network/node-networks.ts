@@ -1,4 +1,3 @@
-import { Unavailable } from '../base/index.ts';
 import {
   type NetworkFact,
   type NetworkId,
@@ -9,6 +8,7 @@ import {
   type TaskId,
   type TaskInNetwork,
 } from '../model/index.ts';
+import { networkError } from './errors.ts';
 import type { NetworkKernel } from './kernel/kernel.ts';
 import type { NetworkNamespaces } from './kernel/namespaces.ts';
 import { NetworkState, type NetworkStateOptions } from './network-state.ts';

@@ -1,5 +1,6 @@
-import { type Clock, messageOf, Unavailable } from '../base/index.ts';
+import { type Clock, messageOf } from '../base/index.ts';
 import type { NetworkId, TaskId } from '../model/index.ts';
+import { networkError } from './errors.ts';
 import type { Firewall } from './firewall/firewall.ts';
 import type { MachineHold } from './kernel/host-lock.ts';
 import type { NetworkKernel } from './kernel/kernel.ts';
@@ -169,7 +170,7 @@ export class NetworkReconciler {
   #rejectExcludedTasks(): void {
     const { kernel, log, owner } = this.#options;
     const { leftOut: excluded, whyLeftOut: cause } = kernel;
-    const error = new Unavailable('network-not-as-planned', { cause });
+    const error = networkError('network-not-as-planned', { cause });
     if (excluded.size > 0 && excluded !== this.#loggedExclusions)
       log.warn({ namespaces: [...excluded], error: error.message }, 'tasks are left out of their networks');
     this.#loggedExclusions = excluded;
@@ -180,7 +181,7 @@ export class NetworkReconciler {
   async #reconcile(): Promise<KnownNetworks> {
     const { firewall, hold, keeper, kernel, lacksNft, watch } = this.#options;
     // A plan without nftables has no sandboxes, so applying it would disconnect the tasks that still use them.
-    if (lacksNft && !this.#isLeaving && (await kernel.hasSandboxes())) throw new Unavailable('nft-gone');
+    if (lacksNft && !this.#isLeaving && (await kernel.hasSandboxes())) throw networkError('nft-gone');
     const desired = await this.#desiredState();
     this.#hasHadNetworks ||=
       hasNetworks(desired) || keeper.isThere || hold.forwardsForUs || (await kernel.hasSandboxes());
@@ -226,7 +227,7 @@ export class NetworkReconciler {
     try {
       await this.#apply(desired);
       tunnelKeys?.tell();
-      if (tunnels.length === 0) this.#rejectEncryptedJoins(desired, new Unavailable('wireguard-missing'));
+      if (tunnels.length === 0) this.#rejectEncryptedJoins(desired, networkError('wireguard-missing'));
       return desired;
     } catch (error) {
       const appliedKeys = new Set(this.#applied?.tunnels?.map(({ publicKey }) => publicKey));

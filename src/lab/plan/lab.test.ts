@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { decodeLab, encodeLab, hostOf, hostsOf, isWished, requireName } from './lab.ts';
+import { decodeLab, encodeLab, hostOf, hostsOf, isWished, parseSize, requireName } from './lab.ts';
 import { labOf } from './testing.ts';
 
 describe('hosts', () => {
@@ -36,4 +36,14 @@ test('a file gives back the lab that was written, and is refused from another ve
   expect(decodeLab(encodeLab(lab))).toEqual(lab);
   expect(() => decodeLab(encodeLab(lab).replace('"version": 1', '"version": 2'))).toThrow('its version is 2');
   expect(() => decodeLab('{"version":1,"name":"x","hosts":[]}')).toThrow('lacks a field');
+});
+
+test('sizes are read as the docker CLI reads them', () => {
+  expect(['0', '512m', '4g', '1.5G', '2gb', '1 KiB', '7b'].map(parseSize)).toEqual([
+    0, 536_870_912, 4_294_967_296, 1_610_612_736, 2_147_483_648, 1024, 7,
+  ]);
+});
+
+test.each(['', 'g', '-1', '4x', '1e3', '99999999t'])('%j is refused', (text) => {
+  expect(() => parseSize(text)).toThrow('is no size such as 4g');
 });

@@ -99,3 +99,13 @@ export function decodeLab(text: string): Lab {
   if (!isWhole) throw new Error('it lacks a field');
   return lab as Lab; // written by `encodeLab`; what names things on the machine was looked at above
 }
+
+const UNITS: Readonly<Record<string, number>> = { '': 1, b: 1, k: 1024, m: 1024 ** 2, g: 1024 ** 3, t: 1024 ** 4 };
+
+/** Bytes of `4g`, `512m` and the like, as the docker CLI takes them. */
+export function parseSize(text: string): number {
+  const [, number = '', unit = ''] = /^([0-9]+(?:\.[0-9]+)?) ?([bkmgt]?)(?:i?b)?$/i.exec(text) ?? [];
+  const bytes = Math.round(Number(number || Number.NaN) * (UNITS[unit.toLowerCase()] ?? Number.NaN));
+  if (!Number.isSafeInteger(bytes)) throw labError('lab-size-text-wrong', { text });
+  return bytes;
+}

@@ -4,7 +4,7 @@ import { createServer } from 'node:net';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ManualClock } from '../../base/index.ts';
 import { Forwarder } from './forwarder.ts';
-import { framed, messagesOf } from './framing.ts';
+import { framed, messagesOf } from './message.ts';
 import type { Place } from './resolv-conf.ts';
 
 const question = Buffer.from('0007010000010000000000000161076578616d706c650000010001', 'hex');

@@ -1,9 +1,9 @@
 import { createSocket } from 'node:dgram';
 import { connect } from 'node:net';
 import type { Cancel, Clock } from '../../base/index.ts';
-import { framed, messagesOf } from './framing.ts';
-import type { Place } from './resolv-conf.ts';
+import { framed, messagesOf } from './message.ts';
 import { Shares } from './quota.ts';
+import type { Place } from './resolv-conf.ts';
 
 /** A server that says nothing for so long is not waited for alone, ms. */
 const PATIENCE_MS = 1_000;

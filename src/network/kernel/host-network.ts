@@ -1,4 +1,4 @@
-import { closeSync, openSync, readSync } from 'node:fs';
+import { closeSync, openSync, readFileSync, readSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import type { NodeRange } from '../../model/index.ts';
 import { rangesOf } from './ranges.ts';
@@ -33,5 +33,20 @@ function head(path: string): string {
     return text.slice(0, text.lastIndexOf('\n') + 1);
   } finally {
     closeSync(file);
+  }
+}
+
+/** Bytes that a packet may have on the device with this address; nothing where there is none. Reads one file of the kernel. */
+export function mtuAt(address: string): number | undefined {
+  const [name] =
+    Object.entries(networkInterfaces()).find(([, all = []]) => all.some((one) => one.address === address)) ?? [];
+  if (name === undefined) return undefined;
+  try {
+    // The only place that tells it to a process in its own namespace without a program.
+    return Number(readFileSync(`/proc/sys/net/ipv6/conf/${name}/mtu`, 'latin1'));
+  } catch (cause) {
+    // Without IPv6.
+    if (cause instanceof Error && 'code' in cause && cause.code === 'ENOENT') return undefined;
+    throw cause;
   }
 }

@@ -1,5 +1,5 @@
 import { networkError } from '../errors.ts';
-import type { Batch } from '../plan/batch.ts';
+import type { Batch } from '../plan/commands.ts';
 import { differences, leadsTo, type NodeState, unsettledTasks, withoutLinks } from '../plan/diff.ts';
 import type { Item, Link } from '../plan/items.ts';
 import { LINK_PREFIX, MACHINE } from '../plan/names.ts';

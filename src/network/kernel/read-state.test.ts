@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { differences } from '../plan/diff.ts';
 import type { Item } from '../plan/items.ts';
-import { itemsOf } from './read-state.ts';
+import { itemsOf, listed } from './read-state.ts';
 
 const mac = '02:42:0a:00:01:04';
 const forwarding: Item = { kind: 'forwarding', device: 'vx0', mac, node: '192.0.2.2' };
@@ -35,4 +35,9 @@ test('of entries that are not planned those go that are there', () => {
   expect(linesFor([], [ofBridge, ofDevice])).toEqual([device, bridge]);
   expect(linesFor([], [ofDevice])).toEqual([device]);
   expect(linesFor([], [{ ...ofBridge, vlan: 1 }, ofBridge])).toEqual([bridge]);
+});
+
+test('a list is read whatever a container calls its devices', () => {
+  expect(listed('[{"ifname":"eth0"},{"ifname":"a\u0001\u001b"}]')).toEqual([{ ifname: 'eth0' }, { ifname: 'a  ' }]);
+  expect(listed('')).toEqual([]);
 });

@@ -1,6 +1,5 @@
 import { deviceOf, type Item, type Link, type Setting, textOf, type Wireguard } from '../plan/items.ts';
 import { FAMILIES, type RuleSet, type TableFamily, tableOf } from '../plan/rules.ts';
-import { listed } from './ip-json.ts';
 
 /**
  * What a shell runs in a namespace to tell what it holds: nine lines, each in JSON but for the values of the switches, and one for each
@@ -208,4 +207,13 @@ function forwardingsOf(lines: readonly ForwardingLine[]): readonly Item[] {
     ...ofDevices.map((line): Item => (inBridge.has(keyOf(line)) ? item(line) : { ...item(line), only: 'device' })),
     ...ofBridge.filter((line) => !inDevices.has(keyOf(line))).map((line): Item => ({ ...item(line), only: 'bridge' })),
   ];
+}
+
+/**
+ * What `ip` or `bridge` lists in JSON; it writes nothing where there is nothing. In names of devices it leaves control characters as they are,
+ * which JSON forbids, and a container may call its devices so: here they are spaces, which no name has.
+ */
+export function listed<T>(text: string): readonly T[] {
+  // What a program of the operating system says of itself, as its version here writes it.
+  return text === '' ? [] : (JSON.parse(text.replace(/\p{Cc}/gu, ' ')) as readonly T[]);
 }

@@ -1,7 +1,7 @@
 import type { ChildProcess } from 'node:child_process';
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import type { Duty } from './service.ts';
+import type { Duty } from './handoff.ts';
 import { passOn } from './handoff.ts';
 
 test('a successor goes on only when all is free that can not be handed over', async () => {

@@ -1,7 +1,19 @@
-import type { Batch } from './batch.ts';
 import type { Forwarding, Item, Link, Peer, Route, Rules, Setting, Wireguard } from './items.ts';
 import { MACHINE } from './names.ts';
 import { tableOf } from './rules.ts';
+
+/** What one program reads, in one network namespace; none: the machine's. `wait` changes nothing: it asks for links until they are up. */
+export interface Batch {
+  readonly program: 'ip' | 'bridge' | 'nft' | 'sh' | 'wait';
+  readonly namespace?: string;
+  readonly text: string;
+}
+
+/** Nothing for no lines. */
+export function batch(program: Batch['program'], namespace: string, lines: readonly string[]): readonly Batch[] {
+  if (lines.length === 0) return [];
+  return [{ program, ...(namespace !== MACHINE && { namespace }), text: `${lines.join('\n')}\n` }];
+}
 
 /** A line for a program that works in the namespace of the item. */
 export interface Command {

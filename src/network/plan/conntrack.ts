@@ -1,6 +1,6 @@
-import { hasFallback } from './load-balancer.ts';
-import { type Batch, batch } from './batch.ts';
+import { type Batch, batch } from './commands.ts';
 import type { KnownNetwork, KnownNetworks } from './desired-state.ts';
+import { hasFallback } from './load-balancer.ts';
 import { bare, isIpv4, LINK_PREFIX, MACHINE, sandboxOf } from './names.ts';
 import { endsOf } from './uplink.ts';
 

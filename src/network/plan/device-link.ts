@@ -1,7 +1,7 @@
 import { baseError } from '../../base/index.ts';
 import { formatAddress, macOf, type NetworkSettings, parseAddress, parsePrefix, sizeOf } from '../../model/index.ts';
 import { networkError } from '../errors.ts';
-import { type Batch, batch } from './batch.ts';
+import { type Batch, batch } from './commands.ts';
 import { isIpv4, MACHINE } from './names.ts';
 
 /** A task's link on a device of its machine, past the machine itself. */

@@ -1,5 +1,15 @@
-import { type Batch, batch } from './batch.ts';
-import { birthplaceOf, type Command, commandsFor, making, peering, removing, setting, waiting } from './commands.ts';
+import {
+  type Batch,
+  batch,
+  birthplaceOf,
+  type Command,
+  commandsFor,
+  making,
+  peering,
+  removing,
+  setting,
+  waiting,
+} from './commands.ts';
 import { deviceOf, type Item, keyOf, type Link, type Peer, type Rules, textOf, type Veth } from './items.ts';
 import { MACHINE } from './names.ts';
 import type { NodePlan } from './plan.ts';

@@ -1,7 +1,6 @@
-import { clientRules } from './load-balancer.ts';
-import { type Batch, batch } from './batch.ts';
-import { making, setting, traits } from './commands.ts';
+import { type Batch, batch, making, setting, traits } from './commands.ts';
 import type { KnownNetwork, KnownNetworks, LocalTask } from './desired-state.ts';
+import { clientRules } from './load-balancer.ts';
 import { bare, MACHINE, sandboxOf } from './names.ts';
 import { ruleLines } from './rules.ts';
 import { portItem, taskItems } from './sandbox.ts';

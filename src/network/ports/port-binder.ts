@@ -3,11 +3,10 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import type { Clock } from '../../base/index.ts';
 import { readIfThere } from '../../os/index.ts';
-import type { Duty, Held } from '../netd/service.ts';
+import type { Duty, Held } from '../netd/handoff.ts';
 import { isIn, isIpv4 } from '../plan/names.ts';
 import { type Place, placesFor, type Relay } from './backends.ts';
-import { relayStream } from './tcp-relay.ts';
-import { DatagramRelay } from './udp-relay.ts';
+import { DatagramRelay, relayStream } from './relay.ts';
 
 /** Where the kernel leads a published port to a task. */
 const LED = '127.0.0.1';

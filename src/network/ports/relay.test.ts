@@ -4,9 +4,9 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterEach, expect, onTestFinished, test } from 'vitest';
 import { ManualClock } from '../../base/index.ts';
+import type { Place } from './backends.ts';
 import { PortHolder } from './port-binder.ts';
 import { unusedPort } from './testing.ts';
-import type { Place } from './backends.ts';
 
 const clock = new ManualClock();
 const ports = new PortHolder(clock);
