@@ -5,7 +5,6 @@
  * - A missing field and a zero differ; defaults are read through accessors only.
  * - Pure: no clock, no randomness, no I/O.
  */
-
 export {
   backupRequestSchema,
   type Cluster,
@@ -26,9 +25,11 @@ export {
 } from './cluster/cluster.ts';
 export { featureLevels, levelRefusal, rucheVersionOf } from './cluster/feature-level.ts';
 export { presentSwarm } from './cluster/kind.ts';
-export { brakeHoldMs, checkClusterLabels, clusterLabels } from './cluster/labels.ts';
 export {
+  brakeHoldMs,
   certificateExpiryMs,
+  checkClusterLabels,
+  clusterLabels,
   defaultSwarmSpec,
   entriesForSlowFollowers,
   heartbeatPeriodMs,
@@ -66,15 +67,13 @@ export type { Shown } from './json/api-form.ts';
 export { equalCanonical } from './json/canonical.ts';
 export { type Nonconformity, nonconformity } from './json/conform.ts';
 export { decodeJson } from './json/decode.ts';
-export { encodeJson } from './json/encode.ts';
 export type { Integer } from './json/schema.ts';
-export { type Json, type JsonSource, parseJson } from './json/syntax.ts';
+export { encodeJson, type Json, type JsonSource, parseJson } from './json/syntax.ts';
 export { findViolation } from './json/validate.ts';
 export type { IndexKeys, Kind } from './kind.ts';
 export { type IndexName, type KindName, type KindObjects, kindNames, kinds, nameOf, present } from './kinds.ts';
 export type { InternalMeta, Meta, ObjectVersion, Timestamp } from './meta.ts';
-export { checkDnsName, checkSecretName, nameKey, randomName, taskDisplayName } from './names.ts';
-export { nearestName } from './nearest.ts';
+export { checkDnsName, checkSecretName, nameKey, nearestName, randomName, taskDisplayName } from './names.ts';
 export {
   askedByNode,
   type Family,
@@ -95,6 +94,7 @@ export {
 } from './network/address.ts';
 export { macOf } from './network/mac.ts';
 export {
+  isTunnelPublicKey,
   type Network,
   type NetworkAttachment,
   type NetworkInternal,
@@ -102,6 +102,7 @@ export {
   type NetworkSpec,
   networkCreateSchema,
   type RestingAddress,
+  type TunnelKey,
 } from './network/network.ts';
 export {
   type NetworkFact,
@@ -131,7 +132,6 @@ export {
   usesIngress,
   VXLAN_OPTION,
 } from './network/rules.ts';
-export { isTunnelPublicKey, type TunnelKey } from './network/tunnel-key.ts';
 export {
   acceptNetworkSpec,
   canonicalNetworkSpec,
@@ -175,12 +175,17 @@ export type {
   ResourceRequirements,
   RestartPolicy,
 } from './service/container-spec.ts';
-export { withDefaults } from './service/defaults.ts';
 export { mayTaskStay, type TemplateDifference, templateDifference } from './service/dirty.ts';
-export { isImageName } from './service/image-name.ts';
-export { isJob, withNextRun } from './service/job-status.ts';
-export { type Balance, balances, type LabelRule, type LabelType, serviceLabels } from './service/labels.ts';
-export { type MeshMode, meshModes, parseMeshModes } from './service/mesh.ts';
+export {
+  type Balance,
+  balances,
+  type LabelRule,
+  type LabelType,
+  type MeshMode,
+  meshModes,
+  parseMeshModes,
+  serviceLabels,
+} from './service/labels.ts';
 export { cleanPath, type PayloadFile, payloadFiles } from './service/payload-files.ts';
 export {
   balanceOf,
@@ -206,6 +211,7 @@ export {
   unreachableTimeoutMs,
   updateDeadlineMs,
   updatePolicy,
+  withDefaults,
 } from './service/policies.ts';
 export { checkPortConflicts, type PortHolder, portKey } from './service/ports.ts';
 export {
@@ -224,6 +230,7 @@ export type {
   UpdateState,
   UpdateStatus,
 } from './service/service.ts';
+export { isJob, withNextRun } from './service/service.ts';
 export {
   type EndpointSpec,
   type NetworkAttachmentConfig,
@@ -238,26 +245,25 @@ export {
 } from './service/service-spec.ts';
 export { expandContainer } from './service/template-check.ts';
 export { unbuiltField } from './service/unsupported.ts';
-export { acceptServiceSpec, checkServiceSpec } from './service/validate.ts';
+export { acceptServiceSpec, checkServiceSpec, isImageName } from './service/validate.ts';
+export { compareStates, type DesiredState, isTerminal, type TaskState, taskStateOrder } from './task/states.ts';
 export {
+  type ContainerStatus,
+  NO_SERVICE,
   NODE_ID_LABEL,
+  observedAt,
+  runningSince,
   SERVICE_ID_LABEL,
   SERVICE_NAME_LABEL,
   TASK_ID_LABEL,
   TASK_LABEL,
   TASK_NAME_LABEL,
-  taskIdOf,
-} from './task/container-labels.ts';
-export { compareStates, type DesiredState, isTerminal, type TaskState, taskStateOrder } from './task/states.ts';
-export {
-  type ContainerStatus,
-  NO_SERVICE,
   type Task,
   type TaskAttachment,
   type TaskInternal,
   type TaskStatus,
+  taskIdOf,
 } from './task/task.ts';
-export { observedAt, runningSince } from './task/times.ts';
 export type { TaskTemplate } from './task-template/task-template.ts';
 export { INGRESS } from './task-template/task-template.ts';
 export {

@@ -13,7 +13,7 @@ import { SecondaryIndexes } from './indexes/secondary-indexes.ts';
 import { SortedIds } from './indexes/sorted-ids.ts';
 import { TaskIndex } from './indexes/task-index.ts';
 import { TemplateReferences } from './indexes/template-references.ts';
-import { SharedTexts } from './string-pool.ts';
+import { SharedTexts } from './strings.ts';
 import { perTable, type TableName, type Tables } from './tables.ts';
 
 export type Rows = { readonly [T in TableName]: IdMap<string, Tables[T]> };

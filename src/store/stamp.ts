@@ -10,7 +10,7 @@ import {
 } from '../model/index.ts';
 import type { AnyPut } from './change.ts';
 import type { Contents } from './contents.ts';
-import { ownText } from './copy-string.ts';
+import { ownText } from './strings.ts';
 import { withSharedParts } from './structural-sharing.ts';
 import type { Tables, WritableTable } from './tables.ts';
 import { internalRow, taskRow } from './task-row.ts';

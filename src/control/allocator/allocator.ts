@@ -12,11 +12,11 @@ import {
 import type { Changed, Commit, Transaction, View } from '../../store/index.ts';
 import type { Loop, LoopContext } from '../runtime/loop.ts';
 import { eachInSteps, type Steps } from '../runtime/steps.ts';
-import { isLive } from '../tasks/index.ts';
 import { type Decision, earliest, settled, Worklist } from '../runtime/worklist.ts';
-import { Accounts } from './ipam-state.ts';
-import { allocateEndpoint, type EndpointDecision } from './endpoints.ts';
+import { isLive } from '../tasks/index.ts';
 import { inheritanceOf } from './address-reuse.ts';
+import { allocateEndpoint, type EndpointDecision } from './endpoints.ts';
+import { Accounts } from './ipam-state.ts';
 import { allocateNetwork } from './networks.ts';
 import { allocateNode } from './node-attachments.ts';
 import { NodeReserve } from './node-reserve.ts';
@@ -35,7 +35,7 @@ const CLUSTER = 'cluster';
  * The allocator. A task costs what it is given; what waits is looked at when what it waits for changes, as many as were freed.
  * A network and a new leader walk all nodes, a leader all tasks, once.
  */
-export class Allocator implements Loop {
+class Allocator implements Loop {
   readonly name = 'allocate';
   readonly #accounts = new Accounts();
   readonly #networks = new Worklist<NetworkId>('allocate');
@@ -293,4 +293,9 @@ function hasEndpoint(service: Service | undefined): boolean {
   if (service === undefined) return false;
   const { Endpoint, Spec } = service;
   return Endpoint !== undefined || (Spec.EndpointSpec?.Ports ?? []).length > 0 || taskNetworks(Spec).length > 0;
+}
+
+/** Gives networks their subnets, services their ports and addresses, tasks and nodes their addresses; then tasks can be placed. */
+export function allocateLoop(): Loop {
+  return new Allocator();
 }

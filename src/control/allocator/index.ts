@@ -6,14 +6,15 @@
  *   until no task of the network that had it is left. A port does not: who removes a service and makes another may have its port at once.
  * - What is taken stands in the store alone: a new leader reads it all before it gives anything out.
  */
-export { allocateLoop } from './loop.ts';
+
+export { restOf, type Writes } from './address-cooldown.ts';
+export { allocateLoop } from './allocator.ts';
+export { WAITING_MESSAGE } from './messages.ts';
 export { newOverlaps, type Overlap, overlapsOf } from './overlap.ts';
 export { type Owned, OwnerWatch, owned } from './owners.ts';
-export { restOf, type Writes } from './address-cooldown.ts';
 export { blockOver, type NodeBlock, nodeBlocks } from './subnet-choice.ts';
 export type { SubnetUsage } from './subnet-pool.ts';
 export { restingUntil } from './task-addresses.ts';
 export { PENDING_MESSAGE } from './tasks.ts';
-export { WAITING_MESSAGE } from './messages.ts';
 export { attachedTo, networkUsage, taskInTheWay, tasksInNetwork } from './usage.ts';
 export { networkRemoval } from './vxlan-cooldown.ts';

@@ -1,12 +1,19 @@
-import type { NetworkAttachment, NetworkId, Task } from '../../model/index.ts';
+import {
+  isPredefinedNetwork,
+  type NetworkAttachment,
+  type NetworkId,
+  type Task,
+  type TaskAttachment,
+  type TaskTemplate,
+  usesIngress,
+} from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { observe, replaceTask } from '../tasks/index.ts';
-import type { AddressBooks } from './address-state.ts';
 import { bequeath, type Inheritance } from './address-reuse.ts';
-import type { NodeReserve } from './node-reserve.ts';
-import { needsOf, needsOfAttachment } from './task-requirements.ts';
+import type { AddressBooks } from './address-state.ts';
 import { WAITING_MESSAGE, whyNoAddress, whyNotAllocated } from './messages.ts';
+import type { NodeReserve } from './node-reserve.ts';
 
 /** Message of a task that has all it needs, as Swarm's. */
 export const PENDING_MESSAGE = 'pending task scheduling';
@@ -85,4 +92,33 @@ export function pending(
 export function waiting(task: Task, reason: string, context: LoopContext): readonly Transaction[] {
   if (task.Status.Message === WAITING_MESSAGE && task.Status.Err === reason) return [];
   return [replaceTask(task, observe(task, { State: 'new', Message: WAITING_MESSAGE, Err: reason }, context))];
+}
+
+/** In which networks a task of a template has addresses. Made once a template. */
+export interface TaskNeeds {
+  readonly networks: readonly NetworkId[];
+  /** Also in the network of published ports. */
+  readonly ingress: boolean;
+  /** Whether anything of the cluster is needed at all, be it only a host port. */
+  readonly isNothing: boolean;
+}
+
+const known = new WeakMap<TaskTemplate, TaskNeeds>();
+
+function needsOf(template: TaskTemplate): TaskNeeds {
+  const before = known.get(template);
+  if (before !== undefined) return before;
+  const targets = (template.Spec.Networks ?? []).flatMap(({ Target = '' }) =>
+    isPredefinedNetwork(Target) ? [] : [Target],
+  );
+  const ingress = usesIngress(template);
+  // A target was resolved to the network's id when the spec was accepted.
+  const networks = [...new Set(targets)] as readonly string[] as readonly NetworkId[];
+  const needs: TaskNeeds = { networks, ingress, isNothing: networks.length === 0 && !ingress };
+  known.set(template, needs);
+  return needs;
+}
+
+function needsOfAttachment({ Network }: TaskAttachment): TaskNeeds {
+  return { networks: [Network], ingress: false, isNothing: false };
 }

@@ -1,5 +1,5 @@
 import type { Instant } from '../../base/index.ts';
-import type { Node, NodeId } from '../../model/index.ts';
+import { type Node, type NodeId, type Service, type Task, unreachableTimeoutMs } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 
 /** The nodes that are down. Those that have been so for long stand apart: what vanished together is found without a look at them. */
@@ -41,4 +41,17 @@ export class DownNodes {
 /** Store time. */
 export function downSince({ Internal }: Node): Instant {
   return Internal.DownSince ?? 0;
+}
+
+/**
+ * Store time until which a task is left on its node, which is down: back by then, the node still runs it. 0 where nobody waits for that, as for
+ * one that did not run yet.
+ */
+export function staysUntil(view: View, service: Service, node: Node, task: Task): Instant {
+  const { DownSince: since } = node.Internal;
+  if (node.Status.State !== 'down' || since === undefined || node.Spec.Availability === 'drain') return 0;
+  if (task.Status.State !== 'running') return 0;
+  const brake = view.cluster()?.Internal.Brake;
+  const isHeld = brake !== undefined && brake.Since <= since && since < brake.Until;
+  return Math.max(isHeld ? brake.Until : 0, since + unreachableTimeoutMs(service.Spec));
 }

@@ -2,6 +2,7 @@ import type { Node, NodeId, Service, ServiceId, Task } from '../../model/index.t
 import type { Changed, Transaction, View } from '../../store/index.ts';
 import type { Loop, LoopContext } from '../runtime/loop.ts';
 import { eachInSteps } from '../runtime/steps.ts';
+import { type Decision, earliest, MAX_CHANGES_PER_ACT, settled, Worklist } from '../runtime/worklist.ts';
 import {
   isLive,
   isOrderLost,
@@ -13,8 +14,6 @@ import {
   stopTask,
   wishChanged,
 } from '../tasks/index.ts';
-import { type Decision, earliest, MAX_CHANGES_PER_ACT, settled, Worklist } from '../runtime/worklist.ts';
-import { TasksOnNodes } from './tasks-on-nodes.ts';
 
 /** What is to be done about a service on one node; `tasks` are those that the service has there, live and history. */
 type DecideOnNode = (
@@ -118,4 +117,33 @@ export function everyNodeLoop({ name, isMine, onNode, onChangedNode }: EveryNode
 /** The node is gone and the slot with it: so are its tasks, history and all. */
 function removed(task: Task): readonly Transaction[] {
   return stopTask(task, 'remove');
+}
+
+const none: readonly Task[] = [];
+
+/** Tasks by node and service, for one act: a node that changed is looked at for each global service, its tasks are walked once. */
+class TasksOnNodes {
+  readonly #view: View;
+  readonly #nodes = new Map<NodeId, ReadonlyMap<ServiceId, readonly Task[]>>();
+
+  constructor(view: View) {
+    this.#view = view;
+  }
+
+  /** The tasks that a service whose slots are nodes has on one, live and history; `walked` is what was looked at to find them. */
+  of(service: ServiceId, node: NodeId): { readonly tasks: readonly Task[]; readonly walked: number } {
+    const known = this.#nodes.get(node);
+    if (known !== undefined) return { tasks: known.get(service) ?? none, walked: 0 };
+    const byService = new Map<ServiceId, Task[]>();
+    let walked = 0;
+    for (const task of this.#view.tasksOfNode(node)) {
+      walked++;
+      if (task.Slot !== 0) continue;
+      const tasks = byService.get(task.ServiceID);
+      if (tasks === undefined) byService.set(task.ServiceID, [task]);
+      else tasks.push(task);
+    }
+    this.#nodes.set(node, byService);
+    return { tasks: byService.get(service) ?? none, walked };
+  }
 }

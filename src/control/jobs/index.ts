@@ -5,5 +5,5 @@
  *   up keeps its slot, so that a job that can't succeed comes to rest.
  * - Never more than `MaxConcurrent` tasks of a run are wanted at once.
  */
-export { globalJobLoop } from './global-loop.ts';
-export { replicatedJobLoop } from './replicated-loop.ts';
+export { globalJobLoop } from './global.ts';
+export { replicatedJobLoop } from './replicated.ts';

@@ -1,7 +1,6 @@
-import { desiredReplicas, maxConcurrent, type Service, type Task, type TaskId } from '../../model/index.ts';
-import type { View } from '../../store/index.ts';
-import { isLive, isOfRun } from '../tasks/index.ts';
-import { isLeftover } from './earlier-run.ts';
+import { desiredReplicas, isTerminal, maxConcurrent, type Service, type Task, type TaskId } from '../../model/index.ts';
+import type { Transaction, View } from '../../store/index.ts';
+import { isLive, isOfRun, stopTask } from '../tasks/index.ts';
 
 /**
  * What is known of the present run of a replicated job: read once from its tasks, part by part, then kept by their changes, which may be told twice.
@@ -86,4 +85,14 @@ export class JobRun {
     for (let slot = this.#lowest; slots.length < left; slot++) if (!this.#used.has(slot)) slots.push(slot);
     return slots;
   }
+}
+
+/** Whether a task of an earlier run is still to be given up: it is wanted, or something of it may run. */
+export function isLeftover(task: Task): boolean {
+  return task.DesiredState !== 'remove' && (isLive(task) || !isTerminal(task.Status.State));
+}
+
+/** What becomes of a task when a new run of its job begins: it is removed, or, having ended in a place that stays, it is history. */
+export function leaveRun(task: Task, isPlaceKept: boolean): readonly Transaction[] {
+  return stopTask(task, isTerminal(task.Status.State) && isPlaceKept ? 'shutdown' : 'remove');
 }

@@ -2,12 +2,10 @@ import { desiredReplicas, type Service, type ServiceId, type TaskId } from '../.
 import type { Transaction, View } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
 import { OffsetSet } from '../runtime/offset-set.ts';
-import { createTask, createTogether, stopTask } from '../tasks/index.ts';
 import { type Decision, MAX_CHANGES_PER_ACT } from '../runtime/worklist.ts';
-import { FreeSlots } from './free-slots.ts';
-import type { Reader } from './reader.ts';
+import { createTask, createTogether, stopTask } from '../tasks/index.ts';
+import { Reader, type SlotBook } from './occupied-slots.ts';
 import { surplusSlots } from './scale-down.ts';
-import type { SlotBook } from './occupied-slots.ts';
 
 /** Slots that one act looks at to empty them: most have a task to stop, but those of a plan that is made again may have none. */
 const MAX_EMPTIED_PER_ACT = 4 * MAX_CHANGES_PER_ACT;
@@ -26,7 +24,7 @@ export interface Plan {
  * What brings a replicated service to its number of slots (Swarm's replicated orchestrator). More replicas cost what changed since the
  * book was read, fewer a look at each slot: which goes depends on where all others are.
  */
-export function* planReplicas(reader: Reader, service: Service, book: SlotBook): Generator<undefined, Plan> {
+function* planReplicas(reader: Reader, service: Service, book: SlotBook): Generator<undefined, Plan> {
   const past = yield* book.read(reader, service);
   const missing = desiredReplicas(service.Spec) - book.occupied.size;
   const surplus = missing < 0 ? yield* surplusSlots(reader, book.occupied, -missing) : [];
@@ -65,4 +63,56 @@ export function followPlan(
     transactions.push(...createTogether(service, creations));
   }
   return { transactions, more: !plan.fill.isEmpty };
+}
+
+/** The slots that a service lacks, lowest first: worked out as they are taken, since a service may ask for any number of them. */
+class FreeSlots {
+  readonly #taken: OffsetSet;
+  #left: number;
+  #next = 1;
+
+  /** `count` slots from 1 on, without those that are `taken`. */
+  constructor(taken: OffsetSet, count: number) {
+    this.#taken = taken;
+    this.#left = count;
+  }
+
+  get isEmpty(): boolean {
+    return this.#left === 0;
+  }
+
+  /** The next ones, `limit` at most. */
+  take(limit: number): number[] {
+    const slots: number[] = [];
+    while (this.#left > 0 && slots.length < limit) {
+      const slot = this.#taken.firstFree(this.#next, Number.MAX_SAFE_INTEGER);
+      if (slot === undefined) break;
+      slots.push(slot);
+      this.#next = slot + 1;
+      this.#left--;
+    }
+    return slots;
+  }
+}
+
+/** A plan in the making: of a large service not all slots are looked at in one act. */
+export class Planning {
+  readonly #reader: Reader;
+  readonly #steps: Generator<undefined, Plan>;
+
+  constructor(view: View, service: Service, book: SlotBook) {
+    this.#reader = new Reader(view, service.ID);
+    this.#steps = planReplicas(this.#reader, service, book);
+  }
+
+  /** Goes on until some `limit` tasks were looked at; the plan when it is made, and how many it were. */
+  goOn(view: View, limit: number): { readonly plan: Plan | undefined; readonly walked: number } {
+    this.#reader.view = view;
+    this.#reader.looked = 0;
+    for (;;) {
+      const { done, value } = this.#steps.next();
+      if (done === true) return { plan: value, walked: this.#reader.looked };
+      if (this.#reader.looked >= limit) return { plan: undefined, walked: this.#reader.looked };
+    }
+  }
 }

@@ -3,6 +3,7 @@ import type { Changed, View } from '../../store/index.ts';
 import { keyedLoop } from '../runtime/keyed-loop.ts';
 import type { Loop, LoopContext } from '../runtime/loop.ts';
 import { eachInSteps } from '../runtime/steps.ts';
+import { type Decision, settled, shareOfWork, Worklist } from '../runtime/worklist.ts';
 import {
   isLarge,
   isLive,
@@ -12,9 +13,7 @@ import {
   ServiceSurvey,
   wishChanged,
 } from '../tasks/index.ts';
-import { type Decision, settled, shareOfWork, Worklist } from '../runtime/worklist.ts';
-import { followPlan, type Plan, planRemoval } from './decide.ts';
-import { Planning } from './planning.ts';
+import { followPlan, type Plan, Planning, planRemoval } from './decide.ts';
 import { SlotBook } from './occupied-slots.ts';
 
 /**

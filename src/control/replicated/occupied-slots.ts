@@ -1,9 +1,9 @@
-import type { Service, Task } from '../../model/index.ts';
-import { OffsetSet } from '../runtime/offset-set.ts';
+import type { Service, ServiceId, Task } from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
 import { resultOf } from '../restart/index.ts';
+import { OffsetSet } from '../runtime/offset-set.ts';
 import { eachInSteps } from '../runtime/steps.ts';
 import { isLive } from '../tasks/index.ts';
-import type { Reader } from './reader.ts';
 
 /**
  * Which slots of a replicated service are occupied: read once, then known from what is told of its tasks. Only slots without live task
@@ -60,4 +60,24 @@ function* rest<T>(left: Iterator<T>): Iterable<T> {
 
 function* taken<T>(list: T[]): Iterable<T> {
   for (let one = list.pop(); one !== undefined; one = list.pop()) yield one;
+}
+
+/** Reads the slots of a service over several acts, in each on the view that there is then, and counts what it looks at. */
+export class Reader {
+  view: View;
+  /** Tasks and slots that were looked at: what it took. */
+  looked = 0;
+  readonly #service: ServiceId;
+
+  constructor(view: View, service: ServiceId) {
+    this.view = view;
+    this.#service = service;
+  }
+
+  /** The tasks of a slot, live and history. */
+  tasksOf(slot: number): readonly Task[] {
+    const tasks = [...this.view.tasksOfSlot(this.#service, slot)];
+    this.looked += Math.max(1, tasks.length);
+    return tasks;
+  }
 }

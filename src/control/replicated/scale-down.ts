@@ -2,7 +2,7 @@ import type { NodeId } from '../../model/index.ts';
 import type { OffsetSet } from '../runtime/offset-set.ts';
 import { eachInSteps } from '../runtime/steps.ts';
 import { isLive } from '../tasks/index.ts';
-import type { Reader } from './reader.ts';
+import type { Reader } from './occupied-slots.ts';
 
 interface Copy {
   readonly slot: number;

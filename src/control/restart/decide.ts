@@ -1,8 +1,18 @@
-import { isJob, isTerminal, type Node, restartPolicy, type Service, type Task } from '../../model/index.ts';
+import {
+  isJob,
+  isTerminal,
+  matchesConstraints,
+  type Node,
+  restartPolicy,
+  type Service,
+  type Task,
+} from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import { staysUntil } from '../eviction-pause/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
+import { type Decision, settled } from '../runtime/worklist.ts';
 import {
+  constraintsOf,
   createTask,
   desire,
   type Hold,
@@ -24,8 +34,6 @@ import {
   tasksOfPlace,
   taskUnchanged,
 } from '../tasks/index.ts';
-import { type Decision, settled } from '../runtime/worklist.ts';
-import { mayRunGlobal } from './global-node.ts';
 import { decideLeaving, decideStaying, hasSuccessor } from './migration.ts';
 import { completionOf, specOf, wantsRestart } from './policy.ts';
 
@@ -116,4 +124,15 @@ function startHeld(view: View, service: Service, task: Task, { now }: LoopContex
   if (lost === undefined) return { transactions: [start] };
   // Back in the moment in which this was decided, the node still runs the task before: that one's end is waited for then.
   return { transactions: [provided(start, nodeUnchanged(lost))] };
+}
+
+/** Whether a global service belongs on this node: it is there, up, not drained, and meets the constraints. A paused one keeps its task. */
+export function belongsOn(service: Service, node: Node): boolean {
+  if (node.Status.State === 'down' || node.Spec.Availability === 'drain') return false;
+  return matchesConstraints(constraintsOf(service.Spec.TaskTemplate), node);
+}
+
+/** Whether a global service may begin a task on this node. */
+export function mayRunGlobal(service: Service, node: Node | undefined): boolean {
+  return node !== undefined && node.Spec.Availability !== 'pause' && belongsOn(service, node);
 }

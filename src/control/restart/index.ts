@@ -3,7 +3,6 @@
  * - At most one replacement a task, made in the same transaction that gives up the old one.
  * - All that a decision needs (attempts, deadlines) is in the store.
  */
-export { decideRestart, isLost } from './decide.ts';
-export { belongsOn, mayRunGlobal } from './global-node.ts';
+export { belongsOn, decideRestart, isLost, mayRunGlobal } from './decide.ts';
 export { restartLoop } from './loop.ts';
 export { completionOf, countedAttempts, isResult, lastOf, resultOf, specOf, wantsRestart } from './policy.ts';

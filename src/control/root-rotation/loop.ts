@@ -1,10 +1,9 @@
 import type { Instant } from '../../base/index.ts';
-import type { Cluster, Node, NodeId } from '../../model/index.ts';
+import type { Cluster, Node, NodeId, RootRotation } from '../../model/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
 import { Deadlines } from '../runtime/deadlines.ts';
 import { type Loop, type LoopContext, MAX_OBJECTS_PER_ACT } from '../runtime/loop.ts';
 import { earliest } from '../runtime/worklist.ts';
-import { finishRotation } from './finish.ts';
 
 /**
  * Nodes that renew at the same time: each costs a manager a signature and an entry of the log. Swarm asks as many every 3 s; here the next
@@ -148,5 +147,31 @@ function putCluster(cluster: Cluster, object: Cluster): Transaction {
   return {
     preconditions: [{ kind: 'revision', table: 'cluster', id, revision: Internal.Revision }],
     changes: [{ kind: 'put', table: 'cluster', object }],
+  };
+}
+
+/**
+ * Roots to which managers lead nodes that were away: each makes the handshakes of all managers half a kilobyte longer. Who missed more
+ * rotations joins again.
+ */
+const MAX_FORMER_ROOTS = 4;
+
+/** The cluster with the new root in force. Its join tokens take the place of the old ones, which name a root that is gone. */
+function finishRotation(cluster: Cluster, rotation: RootRotation): Cluster {
+  const { RootRotation: _done, ...Internal } = cluster.Internal;
+  const { CACert, CAKey, CrossSignedCACert, WorkerJoinToken, ManagerJoinToken } = rotation;
+  const former = [{ CACert: Internal.RootCACert, CrossSignedCACert }, ...(Internal.FormerRoots ?? [])];
+  return {
+    ...cluster,
+    TLSInfo: { ...cluster.TLSInfo, TrustRoot: CACert },
+    RootRotationInProgress: false,
+    Internal: {
+      ...Internal,
+      RootCACert: CACert,
+      RootCAKey: CAKey,
+      WorkerJoinToken,
+      ManagerJoinToken,
+      FormerRoots: former.slice(0, MAX_FORMER_ROOTS),
+    },
   };
 }

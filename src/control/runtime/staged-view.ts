@@ -1,4 +1,4 @@
-import { assert } from '../../base/index.ts';
+import { assert, unreachable } from '../../base/index.ts';
 import type { Cluster, IndexName, NodeId, ServiceId, Task, TaskTemplate } from '../../model/index.ts';
 import {
   type Assign,
@@ -16,7 +16,6 @@ import {
   type Transaction,
   type View,
 } from '../../store/index.ts';
-import { preconditionKey } from './precondition-key.ts';
 
 interface Draft {
   readonly preconditions: Map<string, Precondition>;
@@ -364,4 +363,24 @@ function placing(object: Task, { taskId, nodeId, revision }: AssignedPlace): Tra
 
 function idOfChange(change: ObjectChange): string {
   return change.kind === 'put' ? idOf(change.object) : change.id;
+}
+
+/** Equal for equal preconditions. */
+function preconditionKey(precondition: Precondition): string {
+  switch (precondition.kind) {
+    case 'revision':
+      return `revision ${precondition.id} ${precondition.revision}`;
+    case 'version':
+      return `version ${precondition.id} ${precondition.index}`;
+    case 'exists':
+    case 'absent':
+    case 'unused':
+      return `${precondition.kind} ${precondition.id}`;
+    case 'nameFree':
+      return `name ${precondition.table} ${precondition.exceptId ?? ''} ${precondition.name}`;
+    case 'portFree':
+      return `port ${precondition.port} ${precondition.mode} ${precondition.exceptId ?? ''}`;
+    default:
+      return unreachable(precondition);
+  }
 }

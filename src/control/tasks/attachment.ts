@@ -16,8 +16,7 @@ import {
 } from '../../model/index.ts';
 import type { Transaction, View } from '../../store/index.ts';
 import { controlError } from '../errors.ts';
-import { timestampOf } from './now.ts';
-import { desire, observe, replaceTask } from './write.ts';
+import { desire, observe, replaceTask, timestampOf } from './write.ts';
 
 /** A container that somebody starts by hand on a network of the cluster. */
 export interface AttachmentRequest {

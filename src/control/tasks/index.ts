@@ -3,14 +3,20 @@
  * task carries the revision that was read, every new task the service's version.
  */
 export { type AttachmentRequest, attach, describe, detach, refuseUnattachable } from './attachment.ts';
-export { constraintsOf } from './constraints.ts';
 export { isDirty } from './dirty.ts';
-export { holdFor, holdForLast, holdOver, mayStillRun, STOP_WAIT_MS } from './start-delay.ts';
 export { isLeaving, mayLeaveLater } from './migration.ts';
-export { isGlobal, isGlobalJob, isLarge, isOfRun, isReplicated, isReplicatedJob, LARGE_SERVICE } from './mode.ts';
 export { createOnNode, createTask, createTogether, type Hold, type NewTask, startedState } from './new-task.ts';
-export { placementChanged } from './node-change.ts';
-export { wishChanged } from './service-change.ts';
+export { constraintsOf, placementChanged } from './placement.ts';
+export {
+  isGlobal,
+  isGlobalJob,
+  isLarge,
+  isOfRun,
+  isReplicated,
+  isReplicatedJob,
+  LARGE_SERVICE,
+  wishChanged,
+} from './service.ts';
 export { ServiceSurvey } from './service-survey.ts';
 export {
   isAliveAgain,
@@ -29,6 +35,7 @@ export {
   slotKeyOf,
   tasksOfPlace,
 } from './slot.ts';
+export { holdFor, holdForLast, holdOver, mayStillRun, STOP_WAIT_MS } from './start-delay.ts';
 export {
   desire,
   nodeUnchanged,

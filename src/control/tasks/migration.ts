@@ -1,6 +1,6 @@
 import { drainPolicy, type Node, type Service, type Task } from '../../model/index.ts';
-import { constraintsOf } from './constraints.ts';
-import { isReplicated } from './mode.ts';
+import { constraintsOf } from './placement.ts';
+import { isReplicated } from './service.ts';
 import { isLive, placeOf } from './slot.ts';
 
 /** Whether a task is about to leave its node, and another of its slot takes over from it. */

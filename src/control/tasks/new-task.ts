@@ -2,9 +2,8 @@ import type { Instant } from '../../base/index.ts';
 import { type DesiredState, isJob, type Node, newId, type Service, type Task, type TaskId } from '../../model/index.ts';
 import { type Change, MAX_CHANGES, type Transaction } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
-import { timestampOf } from './now.ts';
 import type { Place } from './slot.ts';
-import { specUnchanged } from './write.ts';
+import { specUnchanged, timestampOf } from './write.ts';
 
 /** What keeps a replacement from starting: it waits prepared on its node, at desired `ready`. */
 export interface Hold {

@@ -1,3 +1,4 @@
+import type { Instant } from '../../base/index.ts';
 import {
   type DesiredState,
   type Node,
@@ -5,11 +6,12 @@ import {
   type Service,
   type Task,
   type TaskStatus,
+  type Timestamp,
   taskStateOrder,
+  timestamp,
 } from '../../model/index.ts';
 import type { Change, Precondition, Transaction } from '../../store/index.ts';
 import type { LoopContext } from '../runtime/loop.ts';
-import { timestampOf } from './now.ts';
 
 /** Holds while nobody wrote the task since it was read. */
 export function taskUnchanged(task: Task): Precondition {
@@ -64,4 +66,12 @@ export function observe(
 export function stopTask(task: Task, state: 'shutdown' | 'remove'): readonly Transaction[] {
   const stopped = desire(task, state);
   return stopped === task ? [] : [replaceTask(task, stopped)];
+}
+
+let last: { readonly at: Instant; readonly text: Timestamp } = { at: 0, text: timestamp(0) };
+
+/** The timestamp of store time; made once for all that one act writes. */
+export function timestampOf(at: Instant): Timestamp {
+  if (last.at !== at) last = { at, text: timestamp(at) };
+  return last.text;
 }

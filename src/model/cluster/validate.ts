@@ -6,8 +6,7 @@ import { parsePrefix } from '../network/address.ts';
 import { specialMeaning } from '../network/special-ranges.ts';
 import { isAvailability } from '../node/validate.ts';
 import { DEFAULT_SUBNET_SIZE, type SwarmInitRequest, type SwarmSpec, swarmSpecSchema } from './cluster.ts';
-import { checkClusterLabels } from './labels.ts';
-import { defaultSwarmSpec } from './settings.ts';
+import { checkClusterLabels, defaultSwarmSpec } from './settings.ts';
 
 const MIN_CERTIFICATE_EXPIRY_NS = 3_600_000_000_000;
 /** 100 ms: three shorter ones pass while a disk is slow, and the node counts as down. */

@@ -1,7 +1,6 @@
 import type { TSchema } from 'typebox';
 import { parseTimestamp } from '../timestamp.ts';
-import { integerRange } from './integer-range.ts';
-import { factsOf, fieldsOf, type GoFacts, type GoType } from './schema.ts';
+import { factsOf, fieldsOf, type GoFacts, type GoType, integerRange } from './schema.ts';
 
 /** Where a value has not the form of its schema. */
 export interface Nonconformity {

@@ -82,7 +82,6 @@ export const uint64 = () => integer('uint64');
 export const uint32 = () => small('uint32');
 export const uint16 = () => small('uint16');
 export const float32 = () => Unsafe<number>({ type: 'number', goType: 'float32' });
-export const float64 = () => Unsafe<number>({ type: 'number', goType: 'float64' });
 /** Nanoseconds, int64. */
 export const duration = () => integer('time.Duration');
 /** Permission bits as a decimal integer. */
@@ -124,3 +123,21 @@ export const nullable = <T extends TSchema>(schema: T) => marked(schema, { prese
 export const since = <T extends TSchema>(minor: number, schema: T) => marked(schema, { since: minor });
 /** Taken from clients of this API version on, shown to all. */
 export const takenSince = <T extends TSchema>(minor: number, schema: T) => marked(schema, { takenSince: minor });
+
+const signed = (bits: bigint) => [-(2n ** (bits - 1n)), 2n ** (bits - 1n) - 1n] as const;
+const unsigned = (bits: bigint) => [0n, 2n ** bits - 1n] as const;
+const ranges = new Map<GoType, readonly [bigint, bigint]>([
+  ['int', signed(64n)],
+  ['int64', signed(64n)],
+  ['time.Duration', signed(64n)],
+  ['uint64', unsigned(64n)],
+  ['uint32', unsigned(32n)],
+  ['fs.FileMode', unsigned(32n)],
+  ['uint16', unsigned(16n)],
+  ['uint8', unsigned(8n)],
+]);
+
+/** The least and the most that an integer of this type of Go's can be. */
+export function integerRange(goType: GoType): readonly [least: bigint, most: bigint] {
+  return ranges.get(goType) ?? signed(64n);
+}

@@ -1,8 +1,6 @@
 import type { NetworkId, NodeId, ServiceId, TaskId } from '../ids.ts';
-import type { Balance } from '../service/labels.ts';
-import type { MeshMode } from '../service/mesh.ts';
-import type { NetworkSettings } from './network.ts';
-import type { TunnelKey } from './tunnel-key.ts';
+import type { Balance, MeshMode } from '../service/labels.ts';
+import type { NetworkSettings, TunnelKey } from './network.ts';
 
 /** Bytes that a packet between nodes may have, where a node does not tell. */
 export const USUAL_DATA_PATH_MTU = 1500;

@@ -3,8 +3,7 @@ import type { Instant } from '../../base/index.ts';
 import type { NodeId } from '../ids.ts';
 import { always, int64, list, map, string, struct, word } from '../json/schema.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
-import type { NetworkAttachment } from '../network/network.ts';
-import type { TunnelKey } from '../network/tunnel-key.ts';
+import type { NetworkAttachment, TunnelKey } from '../network/network.ts';
 import { genericResourceSchema } from '../service/container-spec.ts';
 
 export const nodeSpecSchema = struct('NodeSpec', {

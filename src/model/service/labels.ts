@@ -1,7 +1,6 @@
 import { parseDuration } from '../duration.ts';
 import { modelError } from '../errors.ts';
-import { nearestName } from '../nearest.ts';
-import { meshModes, parseMeshModes } from './mesh.ts';
+import { nearestName } from '../names.ts';
 import type { ServiceSpec } from './service-spec.ts';
 
 /** What the value of a label of ours may be; `choice`: one of `choices`, `mesh`: as `parseMeshModes` reads it. */
@@ -23,6 +22,13 @@ const PREFIX = 'ruche.';
 /** How connections to a service are spread over its tasks. */
 export const balances = ['round-robin', 'random', 'source'] as const;
 export type Balance = (typeof balances)[number];
+
+/**
+ * How the nodes let clients of a published port in: to all tasks, which see the client's address (`keep`) or that of the node at which it came
+ * (`snat`, as Swarm), or each node to its own tasks alone (`local`).
+ */
+export const meshModes = ['keep', 'snat', 'local'] as const;
+export type MeshMode = (typeof meshModes)[number];
 
 /** Every label by which a service turns on what Swarm does not have. A label enters when what it does is built. */
 export const serviceLabels = {
@@ -103,4 +109,19 @@ function expectedInstead({ type, choices = [], isAboveZero }: LabelRule, value: 
 export function labelOf(spec: ServiceSpec, label: keyof typeof serviceLabels): string {
   const rules: Rules = serviceLabels;
   return spec.Labels?.[label] ?? rules[label]?.default ?? '';
+}
+
+/** By published port; under 0 what holds for all others. */
+export type MeshModes = ReadonlyMap<number, MeshMode>;
+
+/** Reads `snat`, `8080=local` or `snat,8080=local`; `undefined` where it is no such text. */
+export function parseMeshModes(text: string): MeshModes | undefined {
+  const modes = new Map<number, MeshMode>();
+  for (const part of text.split(',')) {
+    const [, port = '0', word] = /^(?:([1-9]\d{0,4})=)?([a-z]+)$/.exec(part.trim()) ?? [];
+    const mode = meshModes.find((one) => one === word);
+    if (mode === undefined || Number(port) > 65_535 || modes.has(Number(port))) return undefined;
+    modes.set(Number(port), mode);
+  }
+  return modes;
 }

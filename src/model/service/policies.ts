@@ -1,7 +1,6 @@
-import { msOf, parseDuration } from '../duration.ts';
+import { msOf, nanosecondsOf, parseDuration } from '../duration.ts';
 import type { ContainerSpec, GenericResource } from './container-spec.ts';
-import { type Balance, balances, labelOf } from './labels.ts';
-import { type MeshMode, parseMeshModes } from './mesh.ts';
+import { type Balance, balances, labelOf, type MeshMode, parseMeshModes } from './labels.ts';
 import type { ServiceSpec, TaskSpec, UpdateConfig } from './service-spec.ts';
 
 /** Swarm's defaults (behaviour reference 1.9), for blocks and fields that a spec leaves out. */
@@ -171,4 +170,34 @@ export function taskSpecOf(spec: ServiceSpec): TaskSpec {
   const own = spec.TaskTemplate ?? {};
   const networks = taskNetworks(spec);
   return networks.length === (own.Networks ?? []).length ? own : { ...own, Networks: networks };
+}
+
+/** A spec with the defaults of 1.9 written out, for `GET /services/{id}?insertDefaults=true`. Not for storing. */
+export function withDefaults(spec: ServiceSpec): ServiceSpec {
+  const { Name, Labels, TaskTemplate = {}, Mode, UpdateConfig, RollbackConfig, ...rest } = spec;
+  const filled = {
+    TaskTemplate: taskWithDefaults(TaskTemplate),
+    UpdateConfig: rolloutWithDefaults(UpdateConfig, nanosecondsOf(updatePolicy(spec).monitorMs)),
+    RollbackConfig: rolloutWithDefaults(RollbackConfig, nanosecondsOf(rollbackPolicy(spec).monitorMs)),
+  };
+  return { ...(Name && { Name }), ...(Labels && { Labels }), ...filled, ...(Mode && { Mode }), ...rest };
+}
+
+function taskWithDefaults(task: TaskSpec): TaskSpec {
+  const { ContainerSpec, RestartPolicy } = task;
+  const { condition, delayMs, maxAttempts } = restartPolicy(task);
+  return {
+    Resources: {},
+    Placement: {},
+    ...task,
+    RestartPolicy: { Condition: condition, Delay: nanosecondsOf(delayMs), MaxAttempts: maxAttempts, ...RestartPolicy },
+    ...(ContainerSpec && {
+      ContainerSpec: { StopGracePeriod: nanosecondsOf(stopGraceMs(ContainerSpec)), DNSConfig: {}, ...ContainerSpec },
+    }),
+  };
+}
+
+function rolloutWithDefaults(given: UpdateConfig | undefined, monitor: number): UpdateConfig {
+  const bare = given ?? { Parallelism: 1 };
+  return { FailureAction: 'pause', Order: 'stop-first', ...bare, Monitor: given?.Monitor ?? monitor };
 }

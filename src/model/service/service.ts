@@ -1,5 +1,6 @@
 import type { NetworkId, ServiceId, TaskId } from '../ids.ts';
 import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
+import { serviceModeKind } from './policies.ts';
 import type { EndpointSpec, PortConfig, ServiceSpec } from './service-spec.ts';
 
 export type UpdateState =
@@ -60,4 +61,20 @@ export interface Service extends Meta {
   /** Of jobs only: their present run, the first is 0. */
   readonly JobStatus?: { readonly JobIteration: { readonly Index: number }; readonly LastExecution?: Timestamp };
   readonly Internal: ServiceInternal;
+}
+
+/** Whether a service's tasks run to their end, instead of for ever. */
+export function isJob(spec: ServiceSpec): boolean {
+  const mode = serviceModeKind(spec);
+  return mode === 'replicated-job' || mode === 'global-job';
+}
+
+/**
+ * A service whose spec was just accepted, with the run of the job that this begins: every accepted spec, whatever it changes, runs a
+ * job again. `before` is the service as it was. Others have no run.
+ */
+export function withNextRun(service: Service, before: Service | undefined, at: Timestamp): Service {
+  if (!isJob(service.Spec)) return service;
+  const Index = before?.JobStatus === undefined ? 0 : before.JobStatus.JobIteration.Index + 1;
+  return { ...service, JobStatus: { JobIteration: { Index }, LastExecution: at } };
 }

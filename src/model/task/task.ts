@@ -80,3 +80,28 @@ export interface Task extends Meta {
   readonly JobIteration?: { readonly Index: number };
   readonly Internal: TaskInternal;
 }
+
+/** The internal part of a task that is observed in this state at this store time. News of the state that it is in does not make it younger. */
+export function observedAt({ Status, Internal }: Task, state: TaskState, now: Instant): TaskInternal {
+  if (state === Status.State) return Internal;
+  return { ...Internal, ...(Status.State === 'running' && { RanSince: Internal.AppliedAt }), AppliedAt: now };
+}
+
+/** Store time when a task was first seen running, whether it still does or not; `undefined` where it never was. */
+export function runningSince({ Status, Internal }: Task): Instant | undefined {
+  return Status.State === 'running' ? Internal.AppliedAt : Internal.RanSince;
+}
+
+/** Labels by which a task's container is found again. They override a user's of the same name, as in Swarm. */
+export const TASK_LABEL = 'com.docker.swarm.task';
+export const TASK_ID_LABEL = 'com.docker.swarm.task.id';
+export const TASK_NAME_LABEL = 'com.docker.swarm.task.name';
+export const NODE_ID_LABEL = 'com.docker.swarm.node.id';
+export const SERVICE_ID_LABEL = 'com.docker.swarm.service.id';
+export const SERVICE_NAME_LABEL = 'com.docker.swarm.service.name';
+
+/** The task of a container with these labels. */
+export function taskIdOf(labels: Readonly<Record<string, string>> | undefined): TaskId | undefined {
+  // Brands the id that an agent wrote into the label.
+  return labels?.[TASK_ID_LABEL] as TaskId | undefined;
+}

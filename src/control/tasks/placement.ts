@@ -1,4 +1,4 @@
-import { type Constraint, parseConstraints, type TaskSpec } from '../../model/index.ts';
+import { type Constraint, type Node, parseConstraints, type TaskSpec } from '../../model/index.ts';
 
 const none: readonly Constraint[] = [];
 
@@ -14,4 +14,15 @@ export function constraintsOf(spec: TaskSpec | undefined): readonly Constraint[]
   const constraints = parseConstraints(texts);
   parsed.set(texts, constraints);
   return constraints;
+}
+
+/** Whether anything changed on a node that decides which tasks may be there. A new session does not count. */
+export function placementChanged(before: Node | undefined, after: Node | undefined): boolean {
+  return (
+    before?.Spec !== after?.Spec ||
+    before?.Description !== after?.Description ||
+    before?.Status.State !== after?.Status.State ||
+    before?.Status.Addr !== after?.Status.Addr ||
+    before?.Internal.Role !== after?.Internal.Role
+  );
 }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { ServiceId } from '../ids.ts';
-import { withNextRun } from './job-status.ts';
 import type { Service } from './service.ts';
+import { withNextRun } from './service.ts';
 import type { ServiceMode } from './service-spec.ts';
 
 const serviceOf = (Mode: ServiceMode): Service => ({
