@@ -1,57 +1,22 @@
-import { baseError, type Clock, type RucheError } from '../base/index.ts';
+import { backoffDelay, type Clock, type Random, withTimeout } from '../base/index.ts';
 import { agentError } from './errors.ts';
 
-/** Pauses between tries, ms: doubles plus the first, chosen at random below it by the caller (reference 8.1). */
-export function nextBackoffMs(backoffMs: number, firstMs: number, longestMs: number): number {
-  return Math.min(longestMs, 2 * backoffMs + firstMs);
+/**
+ * Returns a random delay in milliseconds before the agent reconnects to a manager or to the engine. The upper bound follows SwarmKit's
+ * sequence of 100, 300, 700 and so on, up to 8 s.
+ *
+ * @param attempt The number of earlier attempts since the last successful connection.
+ */
+export function reconnectDelay(random: Random, attempt: number): number {
+  return 1 + random.below(backoffDelay({ initialMs: 200, maxMs: 8_100 }, attempt) - 100);
 }
 
-/**
- * Runs `work` and ends with it, or with `deadline-passed` after `timeoutMs`, or with `step-cancelled` when `signal`
- * aborts; in the last two cases `work` is told by its signal and not waited for.
- */
+/** Like `withTimeout`, but reports an abort of `signal` as the retryable `step-cancelled`, so that it does not fail the task. */
 export function withDeadline<T>(
   clock: Clock,
   limit: { readonly what: string; readonly timeoutMs: number; readonly signal: AbortSignal },
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  const { what, timeoutMs, signal } = limit;
-  const inner = new AbortController();
-  return new Promise<T>((resolve, reject) => {
-    const cancelTimer = clock.after(timeoutMs, () => giveUp(baseError('deadline-passed', { what, timeoutMs })));
-    const onAbort = () => giveUp(agentError('step-cancelled', { what, cause: signal.reason }));
-    const settle = () => {
-      cancelTimer();
-      signal.removeEventListener('abort', onAbort);
-    };
-    const giveUp = (error: RucheError) => {
-      settle();
-      reject(error);
-      inner.abort(error);
-    };
-    if (signal.aborted) {
-      onAbort();
-      return;
-    }
-    signal.addEventListener('abort', onAbort, { once: true });
-    const begin = async () => work(inner.signal);
-    begin().then(resolve, reject).finally(settle);
-  });
-}
-
-/** Resolves after `delayMs`, or as soon as `signal` aborts. */
-export function pause(clock: Clock, delayMs: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    if (signal.aborted) {
-      resolve();
-      return;
-    }
-    const end = () => {
-      cancel();
-      signal.removeEventListener('abort', end);
-      resolve();
-    };
-    const cancel = clock.after(delayMs, end);
-    signal.addEventListener('abort', end, { once: true });
-  });
+  const abortError = (cause: unknown) => agentError('step-cancelled', { what: limit.what, cause });
+  return withTimeout(clock, { ...limit, abortError }, work);
 }

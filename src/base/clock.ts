@@ -13,6 +13,9 @@ export interface Clock {
   after(delayMs: number, wake: () => void): Cancel;
 }
 
+/** The part of a `Clock` that the helpers in `async/` need. */
+export type Timers = Pick<Clock, 'after'>;
+
 /**
  * Begins to measure how long something takes; what it returns is called at its end. For figures that people look at, finer than a `Clock`
  * is: nothing may be decided by them.

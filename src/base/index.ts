@@ -6,7 +6,7 @@ export { Semaphore } from './async/semaphore.ts';
 export { sleep } from './async/sleep.ts';
 export { type TimeoutOptions, withTimeout, withTimeoutSignal } from './async/timeout.ts';
 export { alone, type Line } from './channel.ts';
-export { type Cancel, type Clock, type Instant, ManualClock, type Stopwatch } from './clock.ts';
+export { type Cancel, type Clock, type Instant, ManualClock, type Stopwatch, type Timers } from './clock.ts';
 export {
   AssertionFailed,
   assert,

@@ -1,11 +1,10 @@
-import type { Instant } from '../base/index.ts';
+import { backoffDelay, type Instant } from '../base/index.ts';
 import { peerOf } from '../model/index.ts';
 
 /** Wrong tokens that a peer may tell before it has to wait: scripts with a token of yesterday, started on a few machines at once. */
 const FREE_FAILURES = 10;
-/** Pause after the first failure beyond those, ms; doubled with each one. */
-const FIRST_PAUSE_MS = 1_000;
-const LONGEST_PAUSE_MS = 60_000;
+/** The backoff for each failure beyond `FREE_FAILURES`. */
+const FAILURE_BACKOFF = { initialMs: 1_000, maxMs: 60_000 };
 /** After this long without a failure a peer begins anew, ms. */
 const MEMORY_MS = 10 * 60_000;
 /** Peers that are remembered, 100 bytes each; beyond it the one that failed longest ago is forgotten. */
@@ -29,7 +28,7 @@ export class GuessLimiter {
     if (failures === undefined || now - failures.last >= MEMORY_MS) return 0;
     const beyond = failures.count - FREE_FAILURES;
     if (beyond <= 0) return 0;
-    const pause = Math.min(FIRST_PAUSE_MS * 2 ** (beyond - 1), LONGEST_PAUSE_MS);
+    const pause = backoffDelay(FAILURE_BACKOFF, beyond - 1);
     return Math.max(0, failures.last + pause - now);
   }
 

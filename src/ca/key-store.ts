@@ -1,4 +1,4 @@
-import type { Random } from '../base/index.ts';
+import { type Random, Semaphore } from '../base/index.ts';
 import type { Cluster } from '../model/index.ts';
 import type { Lock, NodeKeys, StoredIdentity } from './key-file.ts';
 
@@ -27,7 +27,7 @@ export class KeyKeeper {
   readonly #options: KeyKeeperOptions;
   #keys: NodeKeys;
   #log: Resealable | undefined;
-  #last: Promise<void> = Promise.resolve();
+  readonly #mutex = new Semaphore(1);
 
   constructor(options: KeyKeeperOptions) {
     this.#options = options;
@@ -47,7 +47,7 @@ export class KeyKeeper {
 
   /** Keeps a new certificate with its key; it may be used when this resolves. */
   renewIdentity(identity: StoredIdentity): Promise<void> {
-    return this.#inTurn(() => this.#write({ ...this.#keys, identity }));
+    return this.#mutex.run(() => this.#write({ ...this.#keys, identity }));
   }
 
   /**
@@ -55,7 +55,7 @@ export class KeyKeeper {
    * cluster changes. If `keys.olderDataKeys` is there afterwards, a snapshot is to be written soon, and `noteSnapshot` called.
    */
   follow(lock: Lock): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#mutex.run(async () => {
       const { random } = this.#options;
       const { dataKey } = this.#keys;
       const wanted = relock(this.#keys, lock, () => random.bytes(dataKey.length));
@@ -70,7 +70,7 @@ export class KeyKeeper {
    * with the lock, for they would open a copy of it, or one that was moved away.
    */
   unlock(): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#mutex.run(async () => {
       const { lock, ...keys } = withoutOlderKeys(this.#keys);
       if (lock !== undefined) await this.#write({ ...keys, dataKey: this.#options.random.bytes(keys.dataKey.length) });
     });
@@ -78,7 +78,7 @@ export class KeyKeeper {
 
   /** After each snapshot: forgets the data keys that the log needs no more. */
   noteSnapshot(): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#mutex.run(async () => {
       if (this.#keys.olderDataKeys === undefined || (await this.#log?.needsOlderKeys())) return;
       await this.#write(withoutOlderKeys(this.#keys));
     });
@@ -87,13 +87,6 @@ export class KeyKeeper {
   async #write(keys: NodeKeys): Promise<void> {
     await this.#options.save(keys);
     this.#keys = keys;
-  }
-
-  #inTurn(work: () => Promise<void>): Promise<void> {
-    const done = this.#last.then(work);
-    // Its caller hears of a failure; the next one has its turn all the same.
-    this.#last = done.catch(() => undefined);
-    return done;
   }
 }
 

@@ -1,4 +1,4 @@
-import type { Instant, Random } from '../base/index.ts';
+import { backoffDelay, type Instant, type Random } from '../base/index.ts';
 import type { NodeRole } from '../model/index.ts';
 import type { CertificateFacts } from './certificate-info.ts';
 
@@ -7,9 +7,8 @@ const EARLIEST = 0.5;
 const LATEST = 0.8;
 const STEPS = 2 ** 32;
 
-/** Pauses between tries that failed: from the first, doubled, to the longest; Swarm's goes up to an hour. */
-const FIRST_PAUSE_MS = 5_000;
-const LONGEST_PAUSE_MS = 5 * 60_000;
+/** The backoff after a failed renewal. Swarm's grows to one hour. */
+const RENEWAL_BACKOFF = { initialMs: 5_000, maxMs: 5 * 60_000 };
 
 /**
  * Wall time at which a node asks for its next certificate: `now` when that is over. Drawn once for each certificate. Whoever waits for it
@@ -50,6 +49,6 @@ export function renewalReason(facts: RenewalFacts): 'role' | 'root' | 'exposed-k
 
 /** How long to wait after `failures` tries in a row that failed, ms: somewhere in the upper half of the pause. */
 export function renewalPauseMs(failures: number, random: Random): number {
-  const pause = Math.min(FIRST_PAUSE_MS * 2 ** Math.max(0, failures - 1), LONGEST_PAUSE_MS);
+  const pause = backoffDelay(RENEWAL_BACKOFF, Math.max(0, failures - 1));
   return pause / 2 + random.below(pause / 2);
 }

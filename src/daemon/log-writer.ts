@@ -1,4 +1,4 @@
-import type { Cancel, Clock } from '../base/index.ts';
+import { Backoff, type Cancel, type Clock } from '../base/index.ts';
 
 /** Bytes that may wait for a reader of the log: some thousand lines. Of what comes beyond, the last lines are kept and the others counted. */
 export const MAX_WAITING_BYTES = 1024 * 1024;
@@ -6,9 +6,8 @@ export const MAX_WAITING_BYTES = 1024 * 1024;
 /** The newest lines are kept beyond that: those of a process that ends tell most. */
 export const LAST_LINES = 64;
 
-/** Between two tries on a reader that takes nothing, ms: doubled from the first to the second. No event tells of a free pipe. */
-const FIRST_RETRY_MS = 10;
-const LONGEST_RETRY_MS = 500;
+/** The backoff while the pipe is full. The writer polls, because no event reports that the pipe has drained. */
+const WRITE_BACKOFF = { initialMs: 10, maxMs: 500 };
 
 /** Where lines go. */
 export interface LineSink {
@@ -39,7 +38,7 @@ export class LogWriter {
   #last: string[] = [];
   /** Lines between those that wait and the newest. */
   #dropped = 0;
-  #retryMs = FIRST_RETRY_MS;
+  readonly #backoff = new Backoff(WRITE_BACKOFF);
   #cancelRetry: Cancel | undefined;
 
   constructor(sink: LineSink, clock: Clock, tell: (lines: number) => string) {
@@ -57,10 +56,10 @@ export class LogWriter {
 
   /** Writes out what waits, for at most so long: the last lines of a process that ends. */
   flush(limitMs: number): void {
-    for (let leftMs = limitMs; ; leftMs -= FIRST_RETRY_MS) {
+    for (let leftMs = limitMs; ; leftMs -= WRITE_BACKOFF.initialMs) {
       this.#drain();
       if (this.#waiting.length === 0 || leftMs <= 0) return;
-      this.#sink.pause(FIRST_RETRY_MS);
+      this.#sink.pause(WRITE_BACKOFF.initialMs);
     }
   }
 
@@ -93,7 +92,7 @@ export class LogWriter {
     for (let first = this.#waiting[0]; first !== undefined; first = this.#waiting[0]) {
       const taken = this.#take(first.bytes);
       if (taken === undefined) return;
-      if (taken > 0) this.#retryMs = FIRST_RETRY_MS;
+      if (taken > 0) this.#backoff.reset();
       this.#waitingBytes -= taken;
       if (taken < first.bytes.length) {
         this.#waiting[0] = { ...first, bytes: first.bytes.subarray(taken) };
@@ -121,10 +120,9 @@ export class LogWriter {
   }
 
   #retryLater(): void {
-    this.#cancelRetry = this.#clock.after(this.#retryMs, () => {
+    this.#cancelRetry = this.#clock.after(this.#backoff.next(), () => {
       this.#cancelRetry = undefined;
       this.#drain();
     });
-    this.#retryMs = Math.min(this.#retryMs * 2, LONGEST_RETRY_MS);
   }
 }

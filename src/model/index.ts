@@ -270,6 +270,8 @@ export {
   compareTimestamps,
   instantOf,
   parseTimestamp,
+  parseUnixNanos,
+  parseUntilFilter,
   timestamp,
   timestampOfNanoseconds,
   zeroTimestamp,

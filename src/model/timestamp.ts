@@ -1,4 +1,5 @@
 import type { Instant } from '../base/index.ts';
+import { parseDuration } from './duration.ts';
 import type { Timestamp } from './meta.ts';
 
 /** Go's zero time, which clients read as "never". */
@@ -58,4 +59,19 @@ export function parseTimestamp(text: string): bigint | undefined {
 export function instantOf(text: Timestamp): Instant | undefined {
   const nanoseconds = parseTimestamp(text);
   return nanoseconds === undefined ? undefined : Number(nanoseconds / 1_000n) / 1000;
+}
+
+/** Parses Unix seconds with up to nine decimals, as in the `since` query parameter, into nanoseconds. Returns `undefined` if it is invalid. */
+export function parseUnixNanos(text: string): bigint | undefined {
+  const match = /^(-?\d+)(?:\.(\d{1,9}))?$/.exec(text);
+  if (match === null) return undefined;
+  return BigInt(match[1] ?? '0') * 1_000_000_000n + BigInt((match[2] ?? '').padEnd(9, '0'));
+}
+
+/** Parses an `until` filter, which is a duration before `now`, Unix seconds or a date. Returns `undefined` if it is invalid. */
+export function parseUntilFilter(text: string, now: Instant): Instant | undefined {
+  const duration = parseDuration(text);
+  if (duration !== undefined) return now - duration / 1e6;
+  const instant = /^\d+(\.\d+)?$/.test(text) ? Number(text) * 1000 : Date.parse(text);
+  return Number.isNaN(instant) ? undefined : instant;
 }

@@ -1,11 +1,9 @@
-import { type Clock, messageOf, type Random } from '../../base/index.ts';
+import { type Clock, messageOf, type Random, sleep } from '../../base/index.ts';
 import type { ContainerEvent, ContainerInspect, Engine } from '../../engine/index.ts';
-import { nextBackoffMs, pause, withDeadline } from '../deadline.ts';
+import { reconnectDelay, withDeadline } from '../deadline.ts';
 import type { AgentLog } from '../dependencies.ts';
 import { agentError } from '../errors.ts';
 
-const FIRST_BACKOFF_MS = 100;
-const LONGEST_BACKOFF_MS = 8000;
 /** An engine that takes longer to begin its events is taken for hanging, ms. */
 const LISTEN_TIMEOUT_MS = 15_000;
 const LIST_TIMEOUT_MS = 30_000;
@@ -42,12 +40,12 @@ export class EngineFollower {
   /** Runs until `signal` aborts. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, random, log, onLost } = this.#options;
-    let backoffMs = 0;
+    let attempt = 0;
     let lostAt: number | undefined;
     let isTold = false;
     while (!signal.aborted) {
       const listed = () => {
-        backoffMs = 0;
+        attempt = 0;
         lostAt = undefined;
         isTold = false;
       };
@@ -59,8 +57,7 @@ export class EngineFollower {
         isTold = true;
         onLost(reason);
       }
-      backoffMs = nextBackoffMs(backoffMs, FIRST_BACKOFF_MS, LONGEST_BACKOFF_MS);
-      await pause(clock, 1 + random.below(backoffMs), signal);
+      await sleep(clock, reconnectDelay(random, attempt++), signal);
     }
   }
 

@@ -1,7 +1,6 @@
-import type { Clock } from '../../base/index.ts';
+import { type Clock, sleep } from '../../base/index.ts';
 import type { ContainerLogOptions, ContainerLogRecord, Engine } from '../../engine/index.ts';
 import type { ContainerId } from '../../model/index.ts';
-import { pause } from '../deadline.ts';
 
 /** How often a follower looks whether the task has its container by now, ms. */
 const CONTAINER_CHECK_MS = 200;
@@ -22,7 +21,7 @@ export async function* taskLogs(
 ): AsyncGenerator<ContainerLogRecord> {
   let container = source.containerOf();
   while (container === undefined && options.follow && source.isKnown() && !signal.aborted) {
-    await pause(source.clock, CONTAINER_CHECK_MS, signal);
+    await sleep(source.clock, CONTAINER_CHECK_MS, signal);
     container = source.containerOf();
   }
   if (container !== undefined && !signal.aborted) yield* source.engine.logs(container, options, signal);

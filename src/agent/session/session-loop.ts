@@ -1,10 +1,6 @@
-import { messageOf } from '../../base/index.ts';
-import { nextBackoffMs, pause, withDeadline } from '../deadline.ts';
+import { messageOf, sleep } from '../../base/index.ts';
+import { reconnectDelay, withDeadline } from '../deadline.ts';
 import { RPC_TIMEOUT_MS, Session, type SessionEnd, type SessionOptions } from './session.ts';
-
-/** Reference 8.1: the first pause before a new session and the longest; the actual one is uniformly random below. */
-const FIRST_BACKOFF_MS = 100;
-const LONGEST_BACKOFF_MS = 8000;
 
 /** Keeps a session with some manager: opens it, beats, takes assignments, sends statuses, and opens the next when it ends. */
 export class Sessions {
@@ -24,10 +20,10 @@ export class Sessions {
   /** Runs until `signal` aborts or the node is removed. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, log, random, onLost, onRemoved } = this.#options;
-    let backoffMs = 0;
+    let attempt = 0;
     while (!signal.aborted) {
       const end = await this.#one(signal, () => {
-        backoffMs = 0;
+        attempt = 0;
         this.#problem = undefined;
       });
       this.#problem = end.reason;
@@ -38,8 +34,7 @@ export class Sessions {
         onRemoved(end.reason);
         return;
       }
-      backoffMs = nextBackoffMs(backoffMs, FIRST_BACKOFF_MS, LONGEST_BACKOFF_MS);
-      await pause(clock, 1 + random.below(backoffMs), signal);
+      await sleep(clock, reconnectDelay(random, attempt++), signal);
     }
   }
 

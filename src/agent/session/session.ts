@@ -1,4 +1,4 @@
-import { baseError, type Cancel, type Clock, messageOf, type Random } from '../../base/index.ts';
+import { baseError, type Cancel, type Clock, messageOf, type Random, sleep } from '../../base/index.ts';
 import type { NodeDescription, NodeId, NodeRole, TaskId } from '../../model/index.ts';
 import type {
   AgentConnection,
@@ -10,7 +10,6 @@ import type {
   Transport,
   Trust,
 } from '../../rpc/index.ts';
-import { pause } from '../deadline.ts';
 import type { AgentLog } from '../dependencies.ts';
 import { agentError } from '../errors.ts';
 import { LogPublisher, type ReadTaskLogs } from '../logs/publisher.ts';
@@ -272,7 +271,7 @@ export class Session {
         const again = () => {
           if (!signal.aborted) this.#awaitForce(this.#unacknowledged ?? fence);
         };
-        pause(clock, SAVE_RETRY_MS, signal).then(again, () => undefined);
+        sleep(clock, SAVE_RETRY_MS, signal).then(again, () => undefined);
       },
     );
   }

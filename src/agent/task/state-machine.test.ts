@@ -5,10 +5,9 @@ import type { TaskEffect, TaskEvent, TaskMachine, TaskPolicy } from './events.ts
 import {
   ALONE_RESTART_MS,
   advance,
-  FIRST_RETRY_MS,
-  LONGEST_RETRY_MS,
   newTask,
   nextDeadline,
+  STEP_BACKOFF,
   STOP_REFUSALS_BEFORE_FORCE,
   WITHDRAWAL_MS,
 } from './state-machine.ts';
@@ -354,11 +353,11 @@ describe('a task that balancers lead to', () => {
 describe('errors that pass', () => {
   test('are tried again with growing pauses, and the status says why', () => {
     const play = new Play().listed();
-    for (let pauseMs = FIRST_RETRY_MS; pauseMs <= LONGEST_RETRY_MS * 2; pauseMs *= 2) {
+    for (let pauseMs = STEP_BACKOFF.initialMs; pauseMs <= STEP_BACKOFF.maxMs * 2; pauseMs *= 2) {
       play.failed('engine is away', true);
       expect(play.machine.status).toMatchObject({ State: 'preparing', Err: 'engine is away (will try again)' });
-      expect(nextDeadline(play.machine)).toBe(play.now + Math.min(pauseMs, LONGEST_RETRY_MS));
-      play.wait(Math.min(pauseMs, LONGEST_RETRY_MS));
+      expect(nextDeadline(play.machine)).toBe(play.now + Math.min(pauseMs, STEP_BACKOFF.maxMs));
+      play.wait(Math.min(pauseMs, STEP_BACKOFF.maxMs));
       expect(play.step).toBe('pull');
     }
     expect(play.done().machine.status.Err).toBeUndefined();
@@ -381,7 +380,7 @@ describe('errors that pass', () => {
   test('a container that the engine can not stop is removed by force', () => {
     const play = new Play().run().take({ kind: 'desired', state: 'shutdown' });
     for (let time = 1; time <= STOP_REFUSALS_BEFORE_FORCE; time++)
-      play.failed('did not exit', false).wait(LONGEST_RETRY_MS).done(running);
+      play.failed('did not exit', false).wait(STEP_BACKOFF.maxMs).done(running);
     expect(play.step).toBe('remove');
     expect(play.done().machine.status).toMatchObject({
       State: 'shutdown',

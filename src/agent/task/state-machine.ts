@@ -1,4 +1,4 @@
-import { assert, type Instant } from '../../base/index.ts';
+import { assert, backoffDelay, type Instant } from '../../base/index.ts';
 import {
   compareStates,
   type DesiredState,
@@ -20,9 +20,8 @@ import {
   observe,
 } from './observe.ts';
 
-/** First pause after a failed step, ms; doubles with each failure up to the longest. Swarm: always 1 s. */
-export const FIRST_RETRY_MS = 1000;
-export const LONGEST_RETRY_MS = 30_000;
+/** The backoff after a failed step. Swarm always waits 1 s. */
+export const STEP_BACKOFF = { initialMs: 1_000, maxMs: 30_000 };
 /** A task that is to be stopped goes on as long as that at most until balancers leave it out, ms; managers give up slow nodes before. */
 export const WITHDRAWAL_MS = 14_000;
 /** After a reboot: how long a died task waits for a manager to decide before the node starts it again on its own account, ms. */
@@ -204,7 +203,7 @@ function takeFailed(
     ...settled,
     failures: machine.failures + 1,
     stopRefusals: machine.stopRefusals + (kind === 'stop' && !failure.temporary ? 1 : 0),
-    retryAt: now + Math.min(LONGEST_RETRY_MS, FIRST_RETRY_MS * 2 ** machine.failures),
+    retryAt: now + backoffDelay(STEP_BACKOFF, machine.failures),
     note: `${failure.text} (will try again)`,
   };
 }

@@ -1,4 +1,4 @@
-import type { Clock } from '../clock.ts';
+import type { Timers } from '../clock.ts';
 
 /**
  * Resolves after `delayMs`, or as soon as `signal` aborts. It never rejects, so a caller that passes a signal checks it afterward.
@@ -7,7 +7,7 @@ import type { Clock } from '../clock.ts';
  * await sleep(clock, backoff.next(), signal);
  * signal.throwIfAborted();
  */
-export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<void> {
+export function sleep(clock: Timers, delayMs: number, signal?: AbortSignal): Promise<void> {
   if (signal?.aborted) return Promise.resolve();
   return new Promise((resolve) => {
     const wake = (): void => {

@@ -1,4 +1,4 @@
-import type { Clock } from '../clock.ts';
+import type { Timers } from '../clock.ts';
 import { baseError } from '../errors.ts';
 
 export interface TimeoutOptions {
@@ -21,7 +21,7 @@ export interface TimeoutOptions {
  * const info = await withTimeout(clock, { timeoutMs: 5_000, what: 'inspecting the container', signal }, (signal) => inspect(id, signal));
  */
 export function withTimeout<T>(
-  clock: Clock,
+  clock: Timers,
   options: TimeoutOptions,
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
@@ -40,7 +40,7 @@ export function withTimeout<T>(
  * `work` is not called if `options.signal` is already aborted.
  */
 export async function withTimeoutSignal<T>(
-  clock: Clock,
+  clock: Timers,
   options: TimeoutOptions,
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
@@ -55,7 +55,7 @@ export async function withTimeoutSignal<T>(
 
 /** Returns a signal that aborts at the timeout or with the caller's signal. `onAbort` runs before the listeners of that signal. */
 function startDeadline(
-  clock: Clock,
+  clock: Timers,
   { timeoutMs, what, signal, abortError }: TimeoutOptions,
   onAbort?: (error: unknown) => void,
 ): { readonly signal: AbortSignal; readonly cancel: () => void } {

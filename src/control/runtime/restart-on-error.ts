@@ -1,10 +1,9 @@
-import type { Instant } from '../../base/index.ts';
+import { Backoff, type Instant } from '../../base/index.ts';
 import type { Loop } from './loop.ts';
 import { type Steps, takeAll } from './steps.ts';
 
-/** Rest of a loop after it threw, ms: doubled from the first to the second while it goes on throwing. */
-const FIRST_REST_MS = 1_000;
-const LONGEST_REST_MS = 60_000;
+/** The backoff before a loop that threw is restarted. */
+const RESTART_BACKOFF = { initialMs: 1_000, maxMs: 60_000 };
 
 interface Failure {
   readonly error: unknown;
@@ -18,7 +17,7 @@ interface Failure {
 export function guarded(loop: Loop): Loop {
   let failure: Failure | undefined;
   let isReported = true;
-  let restMs = FIRST_REST_MS;
+  const backoff = new Backoff(RESTART_BACKOFF);
 
   /** Whether it did not throw. */
   const attempt = (now: Instant, run: () => void): boolean => {
@@ -26,9 +25,8 @@ export function guarded(loop: Loop): Loop {
       run();
       return true;
     } catch (error) {
-      failure = { error, until: now + restMs };
+      failure = { error, until: now + backoff.next() };
       isReported = false;
-      restMs = Math.min(restMs * 2, LONGEST_REST_MS);
       return false;
     }
   };
@@ -48,7 +46,7 @@ export function guarded(loop: Loop): Loop {
     name: loop.name,
     start(view) {
       failure = undefined;
-      restMs = FIRST_REST_MS;
+      backoff.reset();
       let steps: Steps | undefined;
       attempt(view.storeTime, () => {
         steps = loop.start(view);
@@ -63,7 +61,7 @@ export function guarded(loop: Loop): Loop {
       let transactions: ReturnType<Loop['act']> = [];
       const acts = () => {
         transactions = loop.act(view, context);
-        restMs = FIRST_REST_MS;
+        backoff.reset();
       };
       if (failure === undefined) attempt(now, acts);
       else if (now >= failure.until) {

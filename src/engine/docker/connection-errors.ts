@@ -1,4 +1,4 @@
-import { baseError, type ErrorCode, messageOf, RucheError } from '../../base/index.ts';
+import { baseError, type ErrorCode, messageOf, RucheError, type Timers, withTimeoutSignal } from '../../base/index.ts';
 import { engineError } from '../errors.ts';
 
 /** Errors of a connection that never came about. */
@@ -37,6 +37,14 @@ const reasons: Readonly<Record<string, string>> = {
 };
 
 /** A call as far as its deadline goes. */
+/** The Docker client talks to a real socket and never runs in the simulator, so it uses real timers instead of an injected clock. */
+export const systemTimers: Timers = {
+  after(delayMs, wake) {
+    const timer = setTimeout(wake, delayMs);
+    return () => clearTimeout(timer);
+  },
+};
+
 export interface TimedCall {
   /** The engine's. */
   readonly address: string;
@@ -58,21 +66,15 @@ export function hangOf({ address, method, path, timeoutMs }: Omit<TimedCall, 'si
  * Runs `work` with a signal that ends with the caller's or after `timeoutMs`, whichever comes first. A caller that gave up gets
  * its own reason, a deadline that passed is told by `hangOf`, and what the transport throws by `outageOf`.
  */
-export async function withinDeadline<T>(call: TimedCall, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+export function withinDeadline<T>(call: TimedCall, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
   const { address, timeoutMs, signal } = call;
-  signal.throwIfAborted();
-  const own = new AbortController();
-  const timer = setTimeout(() => own.abort(hangOf(call)), timeoutMs);
-  const giveUp = () => own.abort(signal.reason);
-  signal.addEventListener('abort', giveUp, { once: true });
-  try {
-    return await work(own.signal);
-  } catch (error) {
-    throw own.signal.aborted ? own.signal.reason : outageOf(address, error);
-  } finally {
-    clearTimeout(timer);
-    signal.removeEventListener('abort', giveUp);
-  }
+  return withTimeoutSignal(systemTimers, { timeoutMs, what: () => hangOf(call), signal }, async (inner) => {
+    try {
+      return await work(inner);
+    } catch (error) {
+      throw inner.aborted ? inner.reason : outageOf(address, error);
+    }
+  });
 }
 
 function codeOf(error: unknown): string | undefined {

@@ -1,6 +1,7 @@
-import { messageOf, RucheError } from '../../base/index.ts';
+import { Backoff, messageOf, RucheError, sleep } from '../../base/index.ts';
 import { engineError } from '../errors.ts';
 import type { EngineConnection } from './connection.ts';
+import { systemTimers } from './connection-errors.ts';
 
 /** How an engine that hangs is told from one that works long: a pull, a wait or a commit may take hours. */
 export interface Probing {
@@ -45,7 +46,10 @@ async function watchOver(
   done: AbortSignal,
   isDead: (error: unknown) => void,
 ): Promise<void> {
-  for (let waitMs = firstMs; await pause(waitMs, done); waitMs = Math.min(2 * waitMs, mostMs)) {
+  const backoff = new Backoff({ initialMs: firstMs, maxMs: mostMs });
+  for (;;) {
+    await sleep(systemTimers, backoff.next(), done);
+    if (done.aborted) return;
     try {
       await connection.ping(timeoutMs, done);
     } catch (error) {
@@ -59,18 +63,4 @@ async function watchOver(
 function outageIn(address: string, error: unknown): RucheError {
   if (error instanceof RucheError && error.code === 'engine-unreachable') return error;
   return engineError('engine-unreachable', { address, why: `it hangs (${messageOf(error)})`, cause: error });
-}
-
-/** Resolves with true after the time, with false as soon as `done`. */
-function pause(delayMs: number, done: AbortSignal): Promise<boolean> {
-  return new Promise((resolve) => {
-    const end = () => {
-      clearTimeout(timer);
-      done.removeEventListener('abort', end);
-      resolve(!done.aborted);
-    };
-    const timer = setTimeout(end, delayMs);
-    if (done.aborted) end();
-    else done.addEventListener('abort', end);
-  });
 }

@@ -1,4 +1,4 @@
-import type { Clock, Random } from '../../base/index.ts';
+import type { Clock, Random, Semaphore } from '../../base/index.ts';
 import type { SelfRemovals } from './containers/auto-remove.ts';
 import type { Journal } from './containers/journal.ts';
 import type { ContainerTable } from './containers/table.ts';
@@ -6,7 +6,6 @@ import type { EventHub } from './events/event-hub.ts';
 import type { FileWorker } from './host/file-worker.ts';
 import type { HostFacts } from './host/host-info.ts';
 import type { Launcher } from './host/launcher.ts';
-import type { Gate } from './host/serial-queue.ts';
 import type { ImageSource } from './image-source.ts';
 import type { Cgroups } from './runtime/cgroups.ts';
 import type { ExitDirectory } from './runtime/exit-directory.ts';
@@ -40,7 +39,7 @@ export interface EngineContext {
   readonly cgroups: Cgroups;
   readonly exits: ExitDirectory;
   readonly events: EventHub;
-  readonly starts: Gate;
+  readonly starts: Semaphore;
   readonly selfRemovals: SelfRemovals;
   /** Users and groups of images, by image id: images never change. */
   readonly accounts: Map<string, Accounts>;

@@ -1,5 +1,5 @@
 import type { Instant } from '../../base/index.ts';
-import { parseDuration } from '../../model/index.ts';
+import { parseUntilFilter } from '../../model/index.ts';
 
 const trueWords: readonly string[] = ['1', 't', 'T', 'true', 'TRUE', 'True'];
 const falseWords: readonly string[] = ['0', 'f', 'F', 'false', 'FALSE', 'False'];
@@ -21,9 +21,6 @@ export function hasLabel(labels: Readonly<Record<string, string>>, wanted: strin
 
 /** Unix seconds of a time, of Unix seconds with a fraction, or of a duration before now; `undefined` for what is none of them. */
 export function untilSeconds(text: string, now: Instant): number | undefined {
-  const duration = parseDuration(text);
-  if (duration !== undefined) return now / 1000 - duration / 1e9;
-  if (/^\d+(\.\d+)?$/.test(text)) return Number(text);
-  const time = Date.parse(text);
-  return Number.isNaN(time) ? undefined : time / 1000;
+  const instant = parseUntilFilter(text, now);
+  return instant === undefined ? undefined : instant / 1000;
 }

@@ -1,6 +1,6 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Clock, Random } from '../../base/index.ts';
+import { type Clock, type Random, Semaphore } from '../../base/index.ts';
 import { SelfRemovals } from './containers/auto-remove.ts';
 import { Journal } from './containers/journal.ts';
 import { ContainerTable } from './containers/table.ts';
@@ -9,7 +9,6 @@ import { EventHub } from './events/event-hub.ts';
 import { FileWorker } from './host/file-worker.ts';
 import { type HostFacts, readHostFacts } from './host/host-info.ts';
 import { Launcher } from './host/launcher.ts';
-import { Gate } from './host/serial-queue.ts';
 import type { ImageSource } from './image-source.ts';
 import { Cgroups } from './runtime/cgroups.ts';
 import { ExitDirectory } from './runtime/exit-directory.ts';
@@ -95,7 +94,7 @@ export async function makeContext(options: EmbeddedEngineOptions): Promise<Engin
     cgroups,
     exits: new ExitDirectory(directories.exits, directories.runc),
     events: new EventHub(clock, options.log),
-    starts: new Gate(startsAtOnce(host)),
+    starts: new Semaphore(startsAtOnce(host)),
     selfRemovals: new SelfRemovals(),
     accounts: new Map(),
   };

@@ -1,11 +1,12 @@
 import { expect, test } from 'vitest';
 import { type Cancel, ManualClock } from '../../../base/index.ts';
+import { parseUnixNanos } from '../../../model/index.ts';
 import type { Commit } from '../../../store/index.ts';
 import { parseFilters } from '../../http/filters.ts';
 import type { ApiEvent, ApiPorts } from '../../ports.ts';
 import { eventMatches } from './event-filter.ts';
 import { EventJournal, MAX_QUEUED_EVENTS } from './journal.ts';
-import { eventWindow, parseUnixNanos } from './times.ts';
+import { eventWindow } from './times.ts';
 
 function journalWith(clock = new ManualClock(1_000_000), readBarrier = () => Promise.resolve()) {
   let publish: (event: ApiEvent) => void = () => undefined;

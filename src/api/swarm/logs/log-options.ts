@@ -1,7 +1,7 @@
 import type { ContainerLogOptions } from '../../../engine/index.ts';
+import { parseUnixNanos } from '../../../model/index.ts';
 import { apiError } from '../../errors.ts';
 import { flag } from '../../http/query.ts';
-import { parseUnixNanos } from '../events/times.ts';
 
 /** What a client asks of logs: which records, and what stands before each line. */
 export interface LogRequest {

@@ -1,6 +1,6 @@
 import { type Instant, RucheError } from '../../../base/index.ts';
 import { controlError, networkRemoval, taskInTheWay } from '../../../control/index.ts';
-import { INGRESS, instantOf, type Network, parseDuration } from '../../../model/index.ts';
+import { INGRESS, instantOf, type Network, parseUntilFilter } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
@@ -98,10 +98,8 @@ async function removeUnused(ports: ApiPorts, exchange: Exchange, { ID }: Network
 function pruneLimit(filters: Filters, now: Instant): Instant {
   const [text] = filters.get('until') ?? [];
   if (text === undefined) return Number.POSITIVE_INFINITY;
-  const duration = parseDuration(text);
-  if (duration !== undefined) return now - duration / 1e6;
-  const limit = /^\d+(\.\d+)?$/.test(text) ? Number(text) * 1000 : Date.parse(text);
-  if (Number.isNaN(limit)) throw apiError('network-until-filter', { value: text });
+  const limit = parseUntilFilter(text, now);
+  if (limit === undefined) throw apiError('network-until-filter', { value: text });
   return limit;
 }
 

@@ -1,5 +1,5 @@
+import { Semaphore } from '../../../base/index.ts';
 import type { Health } from '../health/health.ts';
-import { TurnQueue } from '../host/serial-queue.ts';
 import type { LogKeeper } from '../logs/rotator.ts';
 import type { Journal } from './journal.ts';
 import { Readers } from './readers.ts';
@@ -11,7 +11,7 @@ import type { ContainerPhase, ContainerRecord, ExitedPhase } from './record.ts';
  * Changes of phase are made within `turns`, one at a time.
  */
 export class Container {
-  readonly turns = new TurnQueue();
+  readonly turns = new Semaphore(1);
   readonly bundle: string;
   /** While it runs and its log is kept. */
   logKeeper: LogKeeper | undefined;

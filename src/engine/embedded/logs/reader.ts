@@ -1,9 +1,9 @@
 import { type FSWatcher, watch } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
+import { parseTimestamp, parseUnixNanos } from '../../../model/index.ts';
 import type { ContainerLogOptions, ContainerLogRecord } from '../../port/container.ts';
 import type { OutputFrame } from '../../port/exec.ts';
 import { embeddedError } from '../errors.ts';
-import { parseTimeNs } from '../spec/time.ts';
 import {
   isSameFile,
   type LogFile,
@@ -268,4 +268,9 @@ export async function* readOutput(
   const end = follow ? undefined : await logEnd(source.directory);
   if (end === undefined && !follow) return;
   for await (const read of lines(source, after, end, signal)) yield* asWritten(read);
+}
+
+/** Nanoseconds since the epoch of an RFC 3339 time, or of Unix seconds with an optional fraction; `undefined` for anything else. */
+export function parseTimeNs(text: string): bigint | undefined {
+  return parseUnixNanos(text) ?? parseTimestamp(text);
 }

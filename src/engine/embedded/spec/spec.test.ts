@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { ContainerCreate } from '../../port/container.ts';
 import { commandLine, logSettings } from '../containers/create.ts';
+import { parseTimeNs } from '../logs/reader.ts';
 import { defaultCapabilities } from '../security/capabilities.ts';
 import { buildConfig, type ContainerPlan } from './build.ts';
 import { mergeEnvironment, shownEnvironment } from './environment.ts';
@@ -9,7 +10,6 @@ import { networkFiles } from './network-files.ts';
 import { encodeOci } from './oci.ts';
 import { resolveResources, resolveSysctls } from './resources.ts';
 import { parseSignal } from './signals.ts';
-import { parseTimeNs } from './time.ts';
 import { refuseUnbuilt } from './unsupported.ts';
 import { resolveUser } from './user.ts';
 

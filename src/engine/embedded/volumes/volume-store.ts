@@ -1,12 +1,11 @@
 import { createHash } from 'node:crypto';
 import { mkdir, readdir, rename, rm, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Clock, messageOf, RucheError } from '../../../base/index.ts';
+import { type Clock, messageOf, RucheError, Semaphore } from '../../../base/index.ts';
 import { type ContainerId, timestamp } from '../../../model/index.ts';
 import { readIfThere, replaceFile, syncDirectory } from '../../../os/index.ts';
 import { embeddedError } from '../errors.ts';
 import { runCommand } from '../host/command.ts';
-import { TurnQueue } from '../host/serial-queue.ts';
 import { volumeError } from './errors.ts';
 import { decodeVolumeRecord, isMounted, VOLUME_VERSION, type VolumeRecord } from './volume-record.ts';
 
@@ -42,7 +41,7 @@ export class VolumeStore {
   readonly #warn: VolumeLog;
   readonly #volumes = new Map<string, VolumeRecord>();
   readonly #holders = new Map<string, Set<ContainerId>>();
-  readonly #turns = new Map<string, { readonly queue: TurnQueue; waiting: number }>();
+  readonly #turns = new Map<string, { readonly queue: Semaphore; waiting: number }>();
 
   constructor(directory: string, clock: Clock, warn: VolumeLog) {
     this.#directory = directory;
@@ -236,7 +235,7 @@ export class VolumeStore {
 
   /** Runs `work` while nothing else happens to the volume. */
   async alone<T>(name: string, work: () => Promise<T>): Promise<T> {
-    const turn = this.#turns.get(name) ?? { queue: new TurnQueue(), waiting: 0 };
+    const turn = this.#turns.get(name) ?? { queue: new Semaphore(1), waiting: 0 };
     this.#turns.set(name, turn);
     turn.waiting++;
     try {

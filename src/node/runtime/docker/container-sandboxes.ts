@@ -1,7 +1,6 @@
 import { readlink, stat } from 'node:fs/promises';
 import { isIPv4 } from 'node:net';
-import { pause } from '../../../agent/index.ts';
-import { type Clock, messageOf, RucheError } from '../../../base/index.ts';
+import { type Clock, messageOf, RucheError, sleep } from '../../../base/index.ts';
 import { type EngineConnection, jsonLines } from '../../../engine/docker/index.ts';
 import type { ContainerInspect, Engine } from '../../../engine/index.ts';
 import { askedByNode, hasOwnNameServer, isLoopbackAddress } from '../../../model/index.ts';
@@ -86,7 +85,7 @@ export class ContainerPlaces {
       } catch (error) {
         if (!signal.aborted) log.debug({ error: messageOf(error) }, 'containers on networks not followed');
       }
-      await pause(this.#options.clock, RETRY_MS, signal);
+      await sleep(this.#options.clock, RETRY_MS, signal);
     }
   }
 

@@ -1,7 +1,6 @@
-import { pause } from '../../../agent/index.ts';
 import type { ApiEvent, EngineInfo } from '../../../api/index.ts';
 import { createDockerProxy } from '../../../api/proxy/index.ts';
-import type { Clock } from '../../../base/index.ts';
+import { type Clock, sleep } from '../../../base/index.ts';
 import {
   DockerEngine,
   DriverPlugin,
@@ -124,6 +123,6 @@ async function followEvents(connection: EngineConnection, { clock, signal, liste
     } catch (error) {
       if (!signal.aborted) lost(error);
     }
-    await pause(clock, RETRY_MS, signal);
+    await sleep(clock, RETRY_MS, signal);
   }
 }

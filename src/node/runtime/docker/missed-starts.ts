@@ -1,5 +1,4 @@
-import { pause } from '../../../agent/index.ts';
-import { type Clock, messageOf } from '../../../base/index.ts';
+import { type Clock, messageOf, sleep } from '../../../base/index.ts';
 import { type EngineConnection, pathPart } from '../../../engine/docker/index.ts';
 import { engineError } from '../../../engine/index.ts';
 import type { Log } from '../../context.ts';
@@ -38,7 +37,7 @@ export async function startMissed(options: MissedStartsOptions): Promise<void> {
   try {
     let left = await missed(options);
     for (let tries = 0; left.length > 0; tries++) {
-      if (tries > 0) await pause(clock, RETRY_MS, signal);
+      if (tries > 0) await sleep(clock, RETRY_MS, signal);
       const failed: string[] = [];
       for (const id of left)
         await ask(options, 'POST', `/containers/${pathPart(id)}/start`).catch((error) => {

@@ -1,10 +1,9 @@
-import type { Cancel, Clock, Random, RucheError } from '../../../base/index.ts';
+import { backoffDelay, type Clock, type Random, type RucheError, sleep } from '../../../base/index.ts';
 import { rpcError } from '../../errors.ts';
 import type { Session } from '../streams/session.ts';
 
-/** Pauses between attempts to reach a node, ms: they double, and are drawn from their upper half so that many do not come together. */
-export const FIRST_PAUSE_MS = 50;
-export const LONGEST_PAUSE_MS = 2_000;
+/** The backoff between dials. Each delay is drawn from the upper half of its range, so that nodes do not all reconnect together. */
+const DIAL_BACKOFF = { initialMs: 50, maxMs: 2_000 };
 /** A connection that held for so long, ms, was a good one: the next attempt begins with short pauses. */
 const GOOD_AFTER_MS = 10_000;
 /** How long the other side may take to open a connection that it was asked for, ms. */
@@ -27,7 +26,7 @@ export class LaneState {
   #dialled: Session | undefined;
   #accepted: Session | undefined;
   #openedAt = 0;
-  #pauseMs = 0;
+  #failures = 0;
   #connecting: { readonly session: Promise<Session>; readonly abort: AbortController } | undefined;
   #arrived: ((session: Session) => void) | undefined;
 
@@ -52,7 +51,7 @@ export class LaneState {
 
   /** Nothing is known here that the next attempt needs. */
   get isForgettable(): boolean {
-    return this.session === undefined && this.#connecting === undefined && this.#pauseMs === 0;
+    return this.session === undefined && this.#connecting === undefined && this.#failures === 0;
   }
 
   /** The connection that is there, or a new one after the pause that is due. All who ask meanwhile get the same. */
@@ -79,8 +78,8 @@ export class LaneState {
     if (this.#accepted === session) this.#accepted = undefined;
     if (this.#dialled !== session) return;
     this.#dialled = undefined;
-    if (this.#options.clock.now() - this.#openedAt >= GOOD_AFTER_MS) this.#pauseMs = 0;
-    this.#growPause();
+    if (this.#options.clock.now() - this.#openedAt >= GOOD_AFTER_MS) this.#failures = 0;
+    this.#failures++;
   }
 
   /** Ends an attempt that is under way, and what is open. */
@@ -95,7 +94,7 @@ export class LaneState {
       await undefined;
       const dial = this.#options.dialler();
       if (dial === undefined) return await this.#awaitOther(signal);
-      await this.#pause(signal);
+      await this.#backOff(signal);
       const session = await dial(signal);
       // It may have greeted only to say why it wants no connection.
       if (session.why !== undefined)
@@ -104,7 +103,7 @@ export class LaneState {
       this.#openedAt = this.#options.clock.now();
       return session;
     } catch (error) {
-      this.#growPause();
+      this.#failures++;
       throw error;
     } finally {
       this.#connecting = undefined;
@@ -140,24 +139,11 @@ export class LaneState {
     });
   }
 
-  #growPause(): void {
-    this.#pauseMs = Math.min(LONGEST_PAUSE_MS, Math.max(FIRST_PAUSE_MS, this.#pauseMs * 2));
-  }
-
-  #pause(signal: AbortSignal): Promise<void> {
-    if (this.#pauseMs === 0) return Promise.resolve();
+  async #backOff(signal: AbortSignal): Promise<void> {
+    if (this.#failures === 0) return;
     const { clock, random } = this.#options;
-    const half = this.#pauseMs / 2;
-    return new Promise((resolve, reject) => {
-      const cancel: Cancel = clock.after(half + random.below(half + 1), () => {
-        signal.removeEventListener('abort', fail);
-        resolve();
-      });
-      const fail = (): void => {
-        cancel();
-        reject(signal.reason);
-      };
-      signal.addEventListener('abort', fail, { once: true });
-    });
+    const half = backoffDelay(DIAL_BACKOFF, this.#failures - 1) / 2;
+    await sleep(clock, half + random.below(half + 1), signal);
+    signal.throwIfAborted();
   }
 }

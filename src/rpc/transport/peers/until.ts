@@ -1,32 +1,14 @@
-import { baseError, type Clock, messageOf } from '../../../base/index.ts';
+import { type Clock, messageOf, withTimeout } from '../../../base/index.ts';
 import { rpcError } from '../../errors.ts';
 
-export interface Patience {
-  readonly clock: Clock;
-  readonly timeoutMs: number;
-  readonly signal: AbortSignal | undefined;
-  /** What is waited for, for the error. */
-  readonly what: string;
-}
-
-/** What `promise` settles with, unless the deadline passes or the caller gives up before; the promise itself goes on for others. */
-export function until<T>(promise: Promise<T>, { clock, timeoutMs, signal, what }: Patience): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const onAbort = (): void => {
-      const cause = signal?.reason;
-      end(() => reject(rpcError('call-cancelled', { method: what, reason: messageOf(cause), cause })));
-    };
-    const cancel = clock.after(timeoutMs, () => end(() => reject(baseError('deadline-passed', { what, timeoutMs }))));
-    const end = (settle: () => void): void => {
-      cancel();
-      signal?.removeEventListener('abort', onAbort);
-      settle();
-    };
-    promise.then(
-      (value) => end(() => resolve(value)),
-      (error) => end(() => reject(error)),
-    );
-    if (signal?.aborted) onAbort();
-    else signal?.addEventListener('abort', onAbort, { once: true });
-  });
+/** Waits for `promise` with a timeout, and reports an abort as `call-cancelled`. The operation itself continues for other callers. */
+export function until<T>(
+  promise: Promise<T>,
+  { clock, ...options }: { clock: Clock; timeoutMs: number; what: string; signal: AbortSignal | undefined },
+): Promise<T> {
+  const abortError = (cause: unknown) =>
+    rpcError('call-cancelled', { method: options.what, reason: messageOf(cause), cause });
+  // If the signal is already aborted, the caller gets that error and nothing else observes the promise.
+  promise.catch(() => undefined);
+  return withTimeout(clock, { ...options, abortError }, () => promise);
 }

@@ -1,6 +1,6 @@
 import { createHash, type Hash } from 'node:crypto';
 import { type FileHandle, open, rm } from 'node:fs/promises';
-import { type Clock, RucheError } from '../../../../base/index.ts';
+import { backoffDelay, type Clock, RucheError, sleep } from '../../../../base/index.ts';
 import { type Digest, digestOf, isDigest } from '../digest.ts';
 import {
   ACCEPTED_MANIFESTS,
@@ -21,8 +21,8 @@ import { boundedBody, type HttpAnswer, type HttpTransport, reasonOf, shownUrl } 
 
 /** Attempts in a row that bring no byte; any progress starts the count anew. */
 const MAX_FRUITLESS_ATTEMPTS = 5;
-const FIRST_RETRY_MS = 500;
-const MAX_RETRY_MS = 8000;
+/** The backoff between attempts to download a blob. */
+const DOWNLOAD_BACKOFF = { initialMs: 500, maxMs: 8000 };
 
 export interface FetchedManifest {
   readonly manifest: Manifest;
@@ -137,7 +137,8 @@ export class RepositoryClient {
         options.signal.throwIfAborted();
         fruitless = progress.sizeBytes > before ? 0 : fruitless + 1;
         if (!isWorthRetrying(error) || fruitless >= MAX_FRUITLESS_ATTEMPTS) throw error;
-        await pause(this.#clock, Math.min(FIRST_RETRY_MS * 2 ** fruitless, MAX_RETRY_MS), options.signal);
+        await sleep(this.#clock, backoffDelay(DOWNLOAD_BACKOFF, fruitless), options.signal);
+        options.signal.throwIfAborted();
       }
     }
   }
@@ -226,19 +227,4 @@ function isDiskError(error: unknown): boolean {
     'code' in error &&
     error.code !== 'EPIPE'
   );
-}
-
-/** Resolves after the time; rejects at once when aborted. */
-async function pause(clock: Clock, delayMs: number, signal: AbortSignal): Promise<void> {
-  signal.throwIfAborted();
-  const { promise, resolve, reject } = Promise.withResolvers<void>();
-  const cancel = clock.after(delayMs, resolve);
-  const stop = () => reject(signal.reason);
-  signal.addEventListener('abort', stop, { once: true });
-  try {
-    await promise;
-  } finally {
-    cancel();
-    signal.removeEventListener('abort', stop);
-  }
 }

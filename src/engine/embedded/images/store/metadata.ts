@@ -1,7 +1,7 @@
 import { readFileSync, statSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { messageOf } from '../../../../base/index.ts';
+import { messageOf, Semaphore } from '../../../../base/index.ts';
 import { replaceFile } from '../../../../os/index.ts';
 import { type Digest, isDigest } from '../digest.ts';
 import { imageError } from '../errors.ts';
@@ -53,7 +53,7 @@ const EMPTY: StoreState = { nextLayer: 0, layers: new Map(), images: new Map(), 
 export class Metadata {
   readonly #path: string;
   #state: StoreState;
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #mutex = new Semaphore(1);
   readonly #turns: Turns;
   /** Which file was read last, where there are other writers. */
   #seen = '';
@@ -84,10 +84,7 @@ export class Metadata {
 
   /** Runs `change` on the newest state, after all changes asked for before. Returning the same state writes nothing. */
   async update(change: (state: StoreState) => StoreState): Promise<void> {
-    const turn = this.#last.then(() => this.#turns.take('list', undefined, () => this.#apply(change)));
-    // A failed change is its caller's to handle; those after it go on from the state before.
-    this.#last = turn.catch(() => undefined);
-    await turn;
+    await this.#mutex.run(() => this.#turns.take('list', undefined, () => this.#apply(change)));
   }
 
   async #apply(change: (state: StoreState) => StoreState): Promise<void> {
