@@ -1,31 +1,25 @@
 import { engineRoutes } from './engine-routes.ts';
 import type { Route } from './http/route.ts';
 import type { ApiPorts } from './ports.ts';
-import { backupRoutes } from './swarm/backup.ts';
 import { swarmRoutes } from './swarm/cluster/routes.ts';
 import type { EventJournal } from './swarm/events/journal.ts';
 import { eventRoutes } from './swarm/events/routes.ts';
 import { logRoutes } from './swarm/logs/routes.ts';
 import { networkRoutes } from './swarm/networks/routes.ts';
 import { nodeRoutes } from './swarm/nodes.ts';
-import { pingRoutes } from './swarm/ping.ts';
 import { placementRoutes } from './swarm/placement.ts';
 import { pluginRoutes } from './swarm/plugins.ts';
 import { storedDataRoutes } from './swarm/secrets-and-configs.ts';
 import { serviceRoutes } from './swarm/services/routes.ts';
-import { infoRoutes } from './swarm/system.ts';
+import { systemRoutes } from './swarm/system.ts';
 import { taskRoutes } from './swarm/tasks.ts';
-import { versionRoutes } from './swarm/version.ts';
 
 /** Returns every route of the API. If several routes match a request, the first one wins. */
 export function routeTable(ports: ApiPorts, journal: EventJournal): readonly Route[] {
   return [
-    ...pingRoutes(ports),
-    ...versionRoutes(ports),
-    ...infoRoutes(ports),
+    ...systemRoutes(ports),
     ...eventRoutes(journal),
     ...swarmRoutes(ports),
-    ...backupRoutes(ports),
     ...nodeRoutes(ports),
     ...serviceRoutes(ports),
     ...taskRoutes(ports),

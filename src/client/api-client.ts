@@ -1,4 +1,8 @@
-import { request } from 'node:http';
+import { createWriteStream } from 'node:fs';
+import { rename, rm } from 'node:fs/promises';
+import { type ClientRequest, type IncomingMessage, type RequestOptions, request } from 'node:http';
+import { text } from 'node:stream/consumers';
+import { pipeline } from 'node:stream/promises';
 import { messageOf } from '../base/index.ts';
 
 /** An answer takes no longer, ms; a manager that has no leader says so well before. */
@@ -16,46 +20,81 @@ export interface ApiQuestion {
   readonly signal?: AbortSignal;
 }
 
-/** Asks the daemon at a socket. Rejects when nobody answers there, or somebody else. */
-export function askApi(socketPath: string, path: string, { body, signal }: ApiQuestion = {}): Promise<ApiAnswer> {
-  return new Promise((resolve, reject) => {
-    const fail = (cause: unknown) =>
-      reject(
-        new Error(`no answer of a daemon at ${socketPath} (${messageOf(cause)}); --socket names another`, { cause }),
-      );
-    const ask = {
-      socketPath,
-      path,
-      timeout: TIMEOUT_MS,
-      ...(signal && { signal }),
-      ...(body !== undefined && { method: 'POST', headers: { 'content-type': 'application/json' } }),
-    };
-    const sent = request(ask, (answer) => {
-      const chunks: Buffer[] = [];
-      answer.on('data', (chunk: Buffer) => chunks.push(chunk));
-      answer.on('error', fail);
-      answer.on('end', () => {
-        try {
-          resolve(answerOf(answer.statusCode ?? 0, Buffer.concat(chunks).toString()));
-        } catch (error) {
-          fail(error);
-        }
-      });
-    });
+const postJson = { method: 'POST', headers: { 'content-type': 'application/json' } };
+
+/** Calls the API and parses the JSON response. Rejects if the daemon is unreachable or the response is not JSON. */
+export async function askApi(socketPath: string, path: string, { body, signal }: ApiQuestion = {}): Promise<ApiAnswer> {
+  const options = { path, timeout: TIMEOUT_MS, ...(signal && { signal }), ...(body !== undefined && postJson) };
+  const response = await send(socketPath, options, (sent) => {
     sent.on('timeout', () => sent.destroy(new Error(`it took more than ${TIMEOUT_MS / 1000} s`)));
-    sent.on('error', fail);
     sent.end(body === undefined ? undefined : JSON.stringify(body));
+  });
+  const status = response.statusCode ?? 0;
+  try {
+    const received = await text(response);
+    if (status < 200 || status >= 300) return { ok: false, status, message: errorMessage(received) };
+    return { ok: true, body: received === '' ? undefined : JSON.parse(received) };
+  } catch (cause) {
+    throw unreachable(socketPath, cause);
+  }
+}
+
+/** Posts `body` as JSON and writes the response to `file` with mode 0600. The file appears only after it is complete. */
+export async function downloadTo(file: string, socketPath: string, path: string, body: unknown): Promise<void> {
+  const response = await send(socketPath, { path, ...postJson }, (sent) => void sent.end(JSON.stringify(body)));
+  if (response.statusCode !== 200) throw new Error(errorMessage(await text(response)));
+  const partial = `${file}.part`;
+  try {
+    await pipeline(response, createWriteStream(partial, { flags: 'wx', mode: 0o600, flush: true }));
+    await rename(partial, file);
+  } catch (error) {
+    // An existing partial file belongs to another download.
+    const existed = error instanceof Error && 'code' in error && error.code === 'EEXIST';
+    if (!existed) await rm(partial, { force: true });
+    throw error;
+  }
+}
+
+/** One line of Docker's JSON progress stream. */
+interface ProgressLine {
+  readonly stream?: string;
+  readonly errorDetail?: { readonly message: string };
+}
+
+/** Posts a tar archive and returns the daemon's progress output. Also rejects if the progress stream reports an error. */
+export async function uploadTo(socketPath: string, path: string, archive: AsyncIterable<Buffer>): Promise<string> {
+  const options = { path, method: 'POST', headers: { 'content-type': 'application/x-tar' } };
+  const response = await send(socketPath, options, (sent) => pipeline(archive, sent));
+  const received = await text(response);
+  if (response.statusCode !== 200) throw new Error(errorMessage(received));
+  const lines = received
+    .split('\n')
+    .filter((line) => line.trim() !== '')
+    .map((line) => JSON.parse(line) as ProgressLine);
+  const failure = lines.find(({ errorDetail }) => errorDetail !== undefined)?.errorDetail;
+  if (failure !== undefined) throw new Error(failure.message);
+  return lines.map(({ stream = '' }) => stream).join('');
+}
+
+/** Resolves when the response headers arrive. A later failure of `writeBody` is ignored, because the response explains it. */
+function send(
+  socketPath: string,
+  options: RequestOptions,
+  writeBody: (sent: ClientRequest) => Promise<void> | undefined,
+): Promise<IncomingMessage> {
+  return new Promise((resolve, reject) => {
+    const sent = request({ socketPath, ...options }, resolve);
+    sent.on('error', (cause) => reject(unreachable(socketPath, cause)));
+    writeBody(sent)?.catch(reject);
   });
 }
 
-function answerOf(status: number, text: string): ApiAnswer {
-  const body: unknown = text === '' ? undefined : JSON.parse(text);
-  if (status >= 200 && status < 300) return { ok: true, body };
-  return { ok: false, status, message: errorText(text) };
+function unreachable(socketPath: string, cause: unknown): Error {
+  return new Error(`no answer of a daemon at ${socketPath} (${messageOf(cause)}); --socket names another`, { cause });
 }
 
-/** What an error of the API says. */
-export function errorText(text: string): string {
-  const body: unknown = text === '' ? undefined : JSON.parse(text);
-  return typeof body === 'object' && body !== null && 'message' in body ? String(body.message) : text;
+/** Extracts the message from an error response. */
+function errorMessage(received: string): string {
+  const body: unknown = received === '' ? undefined : JSON.parse(received);
+  return typeof body === 'object' && body !== null && 'message' in body ? String(body.message) : received;
 }

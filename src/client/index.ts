@@ -1,6 +1,2 @@
-/**
- * Asks the API of a daemon over its socket, for commands. Knows nothing of what the API holds.
- */
-export { type ApiAnswer, type ApiQuestion, askApi } from './api-client.ts';
-export { downloadTo } from './download.ts';
-export { uploadTo } from './upload.ts';
+/** A minimal client for the daemon's API socket, used by the CLI and the lab. */
+export { type ApiAnswer, type ApiQuestion, askApi, downloadTo, uploadTo } from './api-client.ts';

@@ -2,8 +2,7 @@ import type { LocalEngine, PathStat } from '../../engine/index.ts';
 import type { EngineHandlers } from '../engine-routes.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { flag } from '../http/query.ts';
-import { type ApiResponse, empty, encodeJson, type ResponseHeaders } from '../http/response.ts';
-import { begun } from './begun.ts';
+import { type ApiResponse, begun, empty, encodeJson, type ResponseHeaders } from '../http/response.ts';
 
 /** `docker cp` and `docker export` on the daemon's own engine. */
 export function archiveHandlers(engine: LocalEngine): EngineHandlers {

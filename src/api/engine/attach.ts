@@ -4,7 +4,6 @@ import type { Exchange } from '../http/exchange.ts';
 import { flag } from '../http/query.ts';
 import { streamContentType } from '../http/raw-stream.ts';
 import type { ApiResponse } from '../http/response.ts';
-import { areDetachKeys } from './detach-keys.ts';
 import { hijack, processOutput } from './hijack.ts';
 
 /** Attaches as the query says. Refuses keys that are none before it looks for the container, as Docker does. */
@@ -49,4 +48,12 @@ export async function attachStreaming(engine: LocalEngine, exchange: Exchange): 
 async function feed(stream: ProcessStream, body: AsyncIterable<Uint8Array>): Promise<void> {
   for await (const bytes of body) await stream.write(bytes);
   stream.endInput();
+}
+
+/**
+ * Whether `text` names keys as Docker's clients do: separated by commas, each one character, or `ctrl-` with a letter or one of
+ * `@ [ \ ] ^ _`. Clients look for the keys themselves; of a server it is asked only that wrong ones are refused.
+ */
+export function areDetachKeys(text: string): boolean {
+  return text.split(',').every((key) => [...key].length === 1 || /^ctrl-[a-z@[\\\]^_]$/.test(key));
 }

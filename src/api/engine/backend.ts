@@ -5,12 +5,12 @@ import { failWith, type RouteHandlers } from '../http/route.ts';
 import type { EngineBackend } from '../ports.ts';
 import { archiveHandlers } from './archive.ts';
 import { attachStreaming, attachUpgraded } from './attach.ts';
-import type { ConfigNetworkStore } from './config-networks.ts';
 import { containerHandlers } from './containers.ts';
 import { diskUsageHandlers } from './disk-usage.ts';
 import { execHandlers, startExecUpgraded } from './exec.ts';
 import { imageHandlers } from './images.ts';
 import type { LocalImages } from './local-images.ts';
+import type { ConfigNetworkStore } from './networks.ts';
 import { askLocalNetworks } from './networks.ts';
 import { volumeHandlers } from './volumes.ts';
 

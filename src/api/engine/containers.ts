@@ -1,4 +1,4 @@
-import { type ContainerInspect, engineError, type LocalEngine } from '../../engine/index.ts';
+import { type ContainerInspect, type ContainerLogRecord, engineError, type LocalEngine } from '../../engine/index.ts';
 import { type ContainerId, containerCreateSchema, SERVICE_NAME_LABEL, TASK_ID_LABEL } from '../../model/index.ts';
 import type { EngineHandlers } from '../engine-routes.ts';
 import { apiError } from '../errors.ts';
@@ -6,10 +6,10 @@ import { MAX_SPEC_BYTES, readDocument } from '../http/body.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { parseFilters } from '../http/filters.ts';
 import { flag } from '../http/query.ts';
-import { streamContentType } from '../http/raw-stream.ts';
+import { frame, streamContentType } from '../http/raw-stream.ts';
 import { type ApiResponse, empty, encodeJson, json } from '../http/response.ts';
+import { fixedNanoseconds } from '../swarm/logs/log-frames.ts';
 import { parseLogRequest } from '../swarm/logs/log-options.ts';
-import { containerLogFrames } from './container-log-frames.ts';
 import { ContainerSizes } from './container-sizes.ts';
 import type { LocalImages } from './local-images.ts';
 
@@ -273,4 +273,16 @@ export function terminalSize(query: URLSearchParams): { readonly rows: number; r
     return value;
   };
   return { rows: read('h'), columns: read('w') };
+}
+
+/** Records as the bytes of the answer: framed, or raw with a terminal. */
+async function* containerLogFrames(
+  records: AsyncIterable<ContainerLogRecord>,
+  shown: { readonly isRaw: boolean; readonly timestamps: boolean },
+): AsyncGenerator<Uint8Array> {
+  for await (const record of records) {
+    const time = shown.timestamps ? Buffer.from(`${fixedNanoseconds(record.at)} `) : undefined;
+    const line = time === undefined ? record.bytes : Buffer.concat([time, record.bytes]);
+    yield shown.isRaw ? line : frame(record.stream, line);
+  }
 }

@@ -2,13 +2,12 @@ import type { ExecCreate, ExecId, LocalEngine } from '../../engine/index.ts';
 import { execCreateSchema } from '../../model/index.ts';
 import type { EngineHandlers } from '../engine-routes.ts';
 import { apiError } from '../errors.ts';
-import { MAX_SPEC_BYTES, readDocument } from '../http/body.ts';
+import { MAX_SPEC_BYTES, readDocument, readObject } from '../http/body.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { type ApiResponse, empty, json } from '../http/response.ts';
+import { areDetachKeys } from './attach.ts';
 import { terminalSize } from './containers.ts';
-import { areDetachKeys } from './detach-keys.ts';
 import { hijack, processOutput } from './hijack.ts';
-import { readObject } from './request-body.ts';
 
 /** Endpoints of processes that are started in a running container. */
 export function execHandlers(engine: LocalEngine): EngineHandlers {

@@ -1,12 +1,11 @@
 import { baseError, messageOf } from '../../base/index.ts';
 import type { EngineHandlers } from '../engine-routes.ts';
+import { readObject } from '../http/body.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { parseFilters } from '../http/filters.ts';
 import { flag } from '../http/query.ts';
-import { type ApiResponse, empty, encodeJson, json } from '../http/response.ts';
-import { begun } from './begun.ts';
+import { type ApiResponse, begun, empty, encodeJson, json } from '../http/response.ts';
 import type { Document, LocalImages } from './local-images.ts';
-import { readObject } from './request-body.ts';
 
 /** The body of `docker login` holds a user name, a password and tokens, which can be several KiB long. */
 const MAX_AUTH_BYTES = 256 * 1024;

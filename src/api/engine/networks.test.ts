@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { LocalEngine } from '../../engine/index.ts';
 import type { NetworkQuestion } from '../ports.ts';
-import type { ConfigNetwork, ConfigNetworkStore } from './config-networks.ts';
+import type { ConfigNetwork, ConfigNetworkStore } from './networks.ts';
 import { askLocalNetworks } from './networks.ts';
 
 // The answers need this alone.

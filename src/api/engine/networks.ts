@@ -2,12 +2,11 @@ import { createHash } from 'node:crypto';
 import { baseError } from '../../base/index.ts';
 import { controlError } from '../../control/index.ts';
 import type { LocalEngine } from '../../engine/index.ts';
-import { LOCAL_BRIDGE_ID, modelError, type NetworkSpec } from '../../model/index.ts';
+import { acceptNetworkSpec, LOCAL_BRIDGE_ID, modelError, type NetworkSpec } from '../../model/index.ts';
 import { apiError } from '../errors.ts';
 import { anyValue, type Filters, labelsMatch, parseFilters } from '../http/filters.ts';
 import type { NetworkQuestion } from '../ports.ts';
 import { givenNetwork, type ShownNetwork } from '../swarm/networks/attached-network.ts';
-import { addConfigNetwork, type ConfigNetwork, type ConfigNetworkStore } from './config-networks.ts';
 import { joinedNetworks, type ListedContainer } from './joined-networks.ts';
 
 /** What containers can be connected to without networks between them: a link to the machine, the machine's own, and a loopback of their own. */
@@ -118,4 +117,29 @@ function connected(running: readonly ListedContainer[], network: string): Readon
   return Object.fromEntries(
     running.filter(isThere).map(({ Id, Names }) => [Id, { Name: Names[0]?.slice(1) ?? '', ...addresses }]),
   );
+}
+
+/** A network of settings alone, from which those take them that each node has for itself. */
+export interface ConfigNetwork {
+  readonly Created: string;
+  readonly Spec: NetworkSpec;
+}
+
+export interface ConfigNetworkStore {
+  readonly all: readonly ConfigNetwork[];
+  /** Makes them what `update` gives, durably, one change after the other; rejects with what that throws. */
+  change(update: (networks: readonly ConfigNetwork[]) => readonly ConfigNetwork[]): Promise<void>;
+}
+
+/** Refuses, in Docker's words, what is no setting of a driver. */
+async function addConfigNetwork(store: ConfigNetworkStore, sent: NetworkSpec, Created: string): Promise<void> {
+  const { Attachable, ConfigFrom, Ingress, Internal, Name, Scope = '' } = sent;
+  if (Ingress === true || Internal === true || Attachable === true || Scope !== '')
+    throw modelError('network-config-operator');
+  if (ConfigFrom?.Network !== undefined) throw modelError('network-config-chain');
+  const Spec = acceptNetworkSpec({ ...sent, Driver: 'null' });
+  await store.change((all) => {
+    if (all.some((one) => one.Spec.Name === Name)) throw apiError('network-name-taken', { name: Name ?? '' });
+    return [...all, { Created, Spec }];
+  });
 }

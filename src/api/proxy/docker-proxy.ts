@@ -15,14 +15,12 @@ import type { ApiResponse } from '../http/response.ts';
 import { failWith } from '../http/route.ts';
 import type { EngineBackend } from '../ports.ts';
 import { crossBody, hasBodyRules } from './body-rules.ts';
-import { resize, resizeAfterStart } from './console-size.ts';
-import { type NameServerFor, onNetworks } from './container-dns.ts';
 import { answerHeaders, requestHeaders, upgradeHeaders } from './headers.ts';
-import { askNetworks } from './networks.ts';
+import { askNetworks, type NameServerFor, onNetworks } from './networks.ts';
 import { crossQuery } from './query-rules.ts';
 import { relay } from './relay.ts';
 import { crossAnswer, hasAnswerRules } from './response-rules.ts';
-import { bridgedStreamType } from './stream-type.ts';
+import { bridgedStreamType, resize, resizeAfterStart } from './stream-rules.ts';
 import { type Crossing, engineMinorFor } from './translation.ts';
 
 /** The limit for a request body that must be read before it can be translated. Docker's own limit is 4 MiB of JSON. */

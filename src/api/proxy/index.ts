@@ -4,5 +4,6 @@
  * - What an engine is too old for is refused by name, never dropped; rules stand in tables by route and version.
  * - Nothing is held but options and the few answers whose fields differ: all else streams, with back-pressure.
  */
-export type { NameServerFor } from './container-dns.ts';
+
 export { createDockerProxy } from './docker-proxy.ts';
+export type { NameServerFor } from './networks.ts';

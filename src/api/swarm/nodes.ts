@@ -1,5 +1,6 @@
-import { nodeRemoval } from '../../control/index.ts';
-import { type Node, type NodeSpec, nameOf, nodeSpecSchema } from '../../model/index.ts';
+import { demotionConditions, nodeRemoval } from '../../control/index.ts';
+import { acceptNodeSpec, type Node, type NodeSpec, nameOf, nodeSpecSchema } from '../../model/index.ts';
+import type { Transaction, View } from '../../store/index.ts';
 import { apiError } from '../errors.ts';
 import { MAX_SPEC_BYTES, readDocument } from '../http/body.ts';
 import type { Exchange } from '../http/exchange.ts';
@@ -10,7 +11,6 @@ import { type Route, route } from '../http/route.ts';
 import type { ApiPorts } from '../ports.ts';
 import { findObject } from './lookup.ts';
 import { commit, freshView, managerOf } from './manager-access.ts';
-import { nodeUpdate } from './node-spec.ts';
 import { showNode } from './representation.ts';
 
 export function nodeRoutes(ports: ApiPorts): readonly Route[] {
@@ -73,4 +73,23 @@ function requireWords(filters: Filters, key: string, words: readonly string[]): 
   for (const value of filters.get(key) ?? []) {
     if (!words.includes(value.toLowerCase())) throw apiError('invalid-filter-value', { key, value });
   }
+}
+
+/**
+ * What an update of a node's spec writes. `version` is the client's: the store refuses it when it is not the node's. Swarm resets
+ * the membership to `pending` on every update through its API; kept, since filters show it (behaviour reference 1.5).
+ */
+function nodeUpdate(view: View, node: Node, sent: NodeSpec, version: number): Transaction {
+  const spec = acceptNodeSpec(sent);
+  if (version !== node.Version.Index) throw apiError('update-out-of-sequence');
+  const conditions = node.Spec.Role === 'manager' && spec.Role === 'worker' ? demotionConditions(view, node) : [];
+  const Internal = { ...node.Internal, Membership: 'pending' as const };
+  return {
+    preconditions: [
+      { kind: 'version', table: 'node', id: node.ID, index: version },
+      { kind: 'revision', table: 'node', id: node.ID, revision: node.Internal.Revision },
+      ...conditions,
+    ],
+    changes: [{ kind: 'put', table: 'node', object: { ...node, Spec: spec, Internal }, newVersion: true }],
+  };
 }

@@ -1,10 +1,11 @@
+import type { Instant } from '../../base/index.ts';
+import type { Cluster } from '../../model/index.ts';
 import { storeError } from '../../store/index.ts';
 import type { Exchange } from '../http/exchange.ts';
-import type { ApiResponse } from '../http/response.ts';
-import { json } from '../http/response.ts';
+import { MAX_API_VERSION, MIN_API_VERSION } from '../http/path.ts';
+import { type ApiResponse, json } from '../http/response.ts';
 import { type Route, route } from '../http/route.ts';
 import type { ApiPorts, SwarmMembership } from '../ports.ts';
-import { brakeWarnings } from './brake-warning.ts';
 import { type Shown, showCluster } from './representation.ts';
 
 const twoManagers =
@@ -15,11 +16,16 @@ const twoManagers =
 
 type SwarmInfo = Shown & { readonly Managers?: number };
 
-/** `GET /info`: this machine, its engine, and where it stands in the swarm. */
-export function infoRoutes(ports: ApiPorts): readonly Route[] {
-  return [route('GET /info', 'system', 'read', (exchange) => info(ports, exchange))];
+export function systemRoutes(ports: ApiPorts): readonly Route[] {
+  return [
+    route('GET /_ping', 'system', 'read', () => pong(ports, 'OK')),
+    route('HEAD /_ping', 'system', 'read', () => pong(ports, '')),
+    route('GET /version', 'system', 'read', () => json(versionDocument(ports))),
+    route('GET /info', 'system', 'read', (exchange) => info(ports, exchange)),
+  ];
 }
 
+/** `GET /info`: this machine, its engine, and where it stands in the swarm. */
 async function info(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
   const engine = await ports.engineInfo.info(exchange.signal);
   const { Managers, ...Swarm } = swarmInfo(ports, exchange.apiMinor);
@@ -79,5 +85,61 @@ function activeInfo(
     Nodes: view.count('node'),
     Managers: managers,
     ...(cluster && { Cluster: showCluster(cluster, apiMinor) }),
+  };
+}
+
+/** Says why nothing takes the place of what ran on nodes that are down, as long as that is so. */
+export function brakeWarnings(cluster: Cluster | undefined, now: Instant): readonly string[] {
+  const brake = cluster?.Internal.Brake;
+  if (brake === undefined || now >= brake.Until) return [];
+  const seconds = Math.ceil((brake.Until - now) / 1_000);
+  return [
+    `WARNING: ${brake.Lost} of ${brake.Of} nodes were lost at once: their tasks are replaced in ${seconds} s unless they are back`,
+  ];
+}
+
+/** Clients use the ping to negotiate the API version and to learn whether this node is a manager. */
+function pong(ports: ApiPorts, text: string): ApiResponse {
+  return {
+    kind: 'text',
+    status: 200,
+    text,
+    headers: {
+      'Cache-Control': 'no-cache, no-store, must-revalidate',
+      Pragma: 'no-cache',
+      'Builder-Version': '2',
+      Swarm: swarmWord(ports.swarm.membership(), ports.swarm.manager() !== undefined),
+    },
+  };
+}
+
+/** The six values of the `Swarm` header. */
+function swarmWord(membership: SwarmMembership, isManager: boolean): string {
+  if (membership.kind !== 'active') return membership.kind;
+  return isManager ? 'active/manager' : 'active/worker';
+}
+
+/** `GET /version`: ours first among the components, then what we stand on. */
+function versionDocument(ports: ApiPorts): Readonly<Record<string, unknown>> {
+  const own = ports.engineInfo.version();
+  const common = {
+    ApiVersion: MAX_API_VERSION,
+    Arch: own.arch,
+    BuildTime: own.buildTime,
+    GitCommit: own.gitCommit,
+    // Clients print this field; it names what runs us.
+    GoVersion: own.runtime,
+    KernelVersion: own.kernelVersion,
+    MinAPIVersion: MIN_API_VERSION,
+    Os: 'linux',
+  };
+  return {
+    Platform: { Name: 'Ruche' },
+    Components: [
+      { Name: 'Engine', Version: own.version, Details: { ...common, Experimental: 'false' } },
+      ...own.components,
+    ],
+    Version: own.version,
+    ...common,
   };
 }

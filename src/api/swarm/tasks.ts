@@ -1,3 +1,5 @@
+import { isOfRun } from '../../control/tasks/index.ts';
+import { isDirty } from '../../control/update/index.ts';
 import { type Task, taskStateOrder } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { apiError } from '../errors.ts';
@@ -10,7 +12,6 @@ import { findObject, taskName } from './lookup.ts';
 import { freshView, managerOf } from './manager-access.ts';
 import { keptPorts, withKeptPorts } from './port-conflicts.ts';
 import { showTask } from './representation.ts';
-import { isUpToDate } from './up-to-date.ts';
 
 export function taskRoutes(ports: ApiPorts): readonly Route[] {
   return [
@@ -94,4 +95,10 @@ function stateWord(value: string): string {
     throw apiError('invalid-filter-value', { key: 'desired-state', value });
   }
   return state;
+}
+
+/** Whether a task runs what its service asks for now, in a job's present run; what the CLI waits for when it says "converged". */
+function isUpToDate(view: View, task: Task): boolean {
+  const service = view.get('service', task.ServiceID);
+  return service !== undefined && isOfRun(service, task) && !isDirty(view, service, task);
 }

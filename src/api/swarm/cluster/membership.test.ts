@@ -1,7 +1,7 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import type { Exchange } from '../../http/exchange.ts';
 import type { ApiPorts } from '../../ports.ts';
-import { leaveSwarm } from './membership.ts';
+import { acceptInit, availabilityOf, leaveSwarm } from './membership.ts';
 
 /** Whether `docker swarm leave` without force is carried out on a node that manages still, and has this role by the cluster's state. */
 async function leaves(role: 'worker' | 'manager', managers = ['reachable']): Promise<boolean> {
@@ -46,4 +46,31 @@ test('one that can not start may have the only state there is', async () => {
   // What the refusal asks of both.
   const leaving = leaveSwarm({ swarm } as unknown as ApiPorts, { query: new URLSearchParams() } as unknown as Exchange);
   await expect(leaving).rejects.toMatchObject({ code: 'leave-manager' });
+});
+
+describe('acceptInit', () => {
+  test('lays what is given over the defaults', () => {
+    const { Spec, Availability } = acceptInit({ Spec: { Orchestration: { TaskHistoryRetentionLimit: 2 } } }, 51);
+    expect(Spec).toMatchObject({
+      Name: 'default',
+      Orchestration: { TaskHistoryRetentionLimit: 2 },
+      Raft: { SnapshotInterval: 10_000, ElectionTick: 10 },
+    });
+    expect(Availability).toBe('active');
+  });
+
+  test.each([
+    [{ DataPathPort: 80 }, 'Datapath port number is not in valid range (1024-49151) : 80'],
+  ])('%j is refused', (request, message) => {
+    expect(() => acceptInit(request, 51)).toThrow(message);
+  });
+});
+
+test('an availability is read without case; the CLI sends an empty one', () => {
+  expect([availabilityOf(undefined), availabilityOf(''), availabilityOf('DRAIN')]).toEqual([
+    'active',
+    'active',
+    'drain',
+  ]);
+  expect(() => availabilityOf('x')).toThrow('invalid Availability: "x"');
 });

@@ -1,4 +1,7 @@
 import {
+  checkInitRequest,
+  initialSwarmSpec,
+  modelError,
   type SwarmInitRequest,
   type SwarmJoinRequest,
   swarmInitRequestSchema,
@@ -12,7 +15,6 @@ import { type ApiResponse, empty, json } from '../../http/response.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { managerOf } from '../manager-access.ts';
 import { requireListenAddress, resolveAddresses, stayingAt } from './addresses.ts';
-import { acceptInit, availabilityOf } from './spec.ts';
 
 /** `POST /swarm/init`: everything is checked before anything is made. Answers the node's id. */
 export async function initSwarm(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
@@ -80,4 +82,20 @@ function refuseManager(ports: ApiPorts): void {
     throw apiError('leave-loses-quorum', { left, total: managers.length });
   }
   throw apiError('leave-manager');
+}
+
+/** A checked request to init, its settings laid over the defaults. */
+export function acceptInit(sent: SwarmInitRequest, apiMinor: number): SwarmInitRequest {
+  checkInitRequest(sent);
+  const Spec = initialSwarmSpec(sent.Spec ?? {}, sent.AutoLockManagers === true, apiMinor);
+  return { ...sent, Spec, Availability: availabilityOf(sent.Availability) };
+}
+
+/** The availability of a node that becomes a member; none and an empty one, which the CLI sends, mean `active`. */
+export function availabilityOf(given: string | undefined): 'active' | 'pause' | 'drain' {
+  const value = given ?? '';
+  if (value === '') return 'active';
+  const known = (['active', 'pause', 'drain'] as const).find((word) => word === value.toLowerCase());
+  if (known === undefined) throw modelError('init-availability', { value });
+  return known;
 }

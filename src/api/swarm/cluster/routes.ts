@@ -1,5 +1,12 @@
-import type { Cluster, SwarmSpec, SwarmUnlockRequest } from '../../../model/index.ts';
-import { acceptSwarmSpec, swarmSpecSchema, swarmUnlockRequestSchema } from '../../../model/index.ts';
+import {
+  acceptSwarmSpec,
+  backupRequestSchema,
+  type Cluster,
+  type SwarmSpec,
+  type SwarmUnlockRequest,
+  swarmSpecSchema,
+  swarmUnlockRequestSchema,
+} from '../../../model/index.ts';
 import { storeError, type Transaction, type View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
 import { MAX_SPEC_BYTES, readDocument } from '../../http/body.ts';
@@ -21,6 +28,7 @@ export function swarmRoutes(ports: ApiPorts): readonly Route[] {
     route('POST /swarm/update', 'cluster', 'update', (exchange) => updateSwarm(ports, exchange)),
     route('GET /swarm/unlockkey', 'cluster', 'export', (exchange) => unlockKey(ports, exchange)),
     route('POST /swarm/unlock', 'cluster', 'update', (exchange) => unlock(ports, exchange)),
+    route('POST /ruche/backup', 'cluster', 'export', (exchange) => backup(ports, exchange)),
   ];
 }
 
@@ -96,4 +104,12 @@ function clusterOf(view: View): Cluster {
   const cluster = view.cluster();
   if (cluster === undefined) throw apiError('manager-not-ready');
   return cluster;
+}
+
+/** Streams an encrypted backup of the cluster state for `ruche backup`. Docker has no such endpoint. */
+async function backup(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
+  const { Passphrase } = await readDocument(exchange, backupRequestSchema, MAX_SPEC_BYTES);
+  managerOf(ports.swarm);
+  const chunks = await ports.backup(Passphrase, exchange.signal);
+  return { kind: 'stream', status: 200, contentType: 'application/octet-stream', chunks };
 }

@@ -4,9 +4,8 @@ import { parseUnixNanos } from '../../../model/index.ts';
 import type { Commit } from '../../../store/index.ts';
 import { parseFilters } from '../../http/filters.ts';
 import type { ApiEvent, ApiPorts } from '../../ports.ts';
-import { eventMatches } from './event-filter.ts';
 import { EventJournal, MAX_QUEUED_EVENTS } from './journal.ts';
-import { eventWindow } from './times.ts';
+import { eventMatches, eventWindow } from './routes.ts';
 
 function journalWith(clock = new ManualClock(1_000_000), readBarrier = () => Promise.resolve()) {
   let publish: (event: ApiEvent) => void = () => undefined;

@@ -1,9 +1,9 @@
-import { encodeJson } from '../../../model/index.ts';
-import { parseFilters } from '../../http/filters.ts';
+import { encodeJson, kindNames, kinds, parseUnixNanos } from '../../../model/index.ts';
+import { apiError } from '../../errors.ts';
+import { type Filters, labelsMatch, parseFilters } from '../../http/filters.ts';
 import { type Route, unboundedRoute } from '../../http/route.ts';
-import { eventMatches } from './event-filter.ts';
+import type { ApiEvent } from '../../ports.ts';
 import type { EventJournal } from './journal.ts';
-import { eventWindow } from './times.ts';
 
 /** `GET /events`: what happens in the cluster and on this node's engine, one JSON object a line. */
 export function eventRoutes(journal: EventJournal): readonly Route[] {
@@ -20,4 +20,60 @@ export function eventRoutes(journal: EventJournal): readonly Route[] {
 
 async function* lines(events: AsyncIterable<unknown>): AsyncGenerator<string> {
   for await (const event of events) yield `${encodeJson(event)}\n`;
+}
+
+/** Filters that name an object of some kind by id or name, or by a prefix of either. */
+const objectKeys = [
+  'container',
+  'image',
+  'volume',
+  'daemon',
+  'plugin',
+  ...kindNames.filter((kind) => kinds[kind].events !== undefined),
+];
+
+/** Whether an event passes `?filters=`. Keys that no event has are ignored, as in Docker. */
+export function eventMatches(filters: Filters, event: ApiEvent): boolean {
+  return (
+    exact(filters, 'type', event.Type) &&
+    exact(filters, 'scope', event.scope) &&
+    actionMatches(filters, event.Action) &&
+    objectKeys.every((key) => objectMatches(filters, key, event)) &&
+    labelsMatch(filters, 'label', event.Actor.Attributes)
+  );
+}
+
+function exact(filters: Filters, key: string, value: string): boolean {
+  const values = filters.get(key);
+  return values === undefined || values.length === 0 || values.includes(value);
+}
+
+/** `exec_create` also means `exec_create: sh`. */
+function actionMatches(filters: Filters, action: string): boolean {
+  const colon = action.indexOf(':');
+  return exact(filters, 'event', action) || (colon > 0 && exact(filters, 'event', action.slice(0, colon)));
+}
+
+function objectMatches(filters: Filters, key: string, event: ApiEvent): boolean {
+  const values = filters.get(key);
+  if (values === undefined || values.length === 0) return true;
+  const name = event.Actor.Attributes[key === 'image' && event.Type === 'container' ? 'image' : 'name'] ?? '';
+  return values.some((value) => event.Actor.ID.startsWith(value) || name.startsWith(value));
+}
+
+/** `since` and `until` of `GET /events`; both in nanoseconds. */
+export function eventWindow(query: URLSearchParams): { readonly since?: bigint; readonly until?: bigint } {
+  const since = eventTime(query.get('since') ?? '');
+  const until = eventTime(query.get('until') ?? '');
+  if (since !== undefined && until !== undefined && since > until) {
+    throw apiError('events-since-after-until', { since: query.get('since') ?? '', until: query.get('until') ?? '' });
+  }
+  return { ...(since !== undefined && { since }), ...(until !== undefined && { until }) };
+}
+
+function eventTime(value: string): bigint | undefined {
+  if (value === '') return undefined;
+  const parsed = parseUnixNanos(value);
+  if (parsed === undefined) throw apiError('events-bad-time', { value });
+  return parsed;
 }

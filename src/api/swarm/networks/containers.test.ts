@@ -1,7 +1,14 @@
 import { expect, test } from 'vitest';
-import { type ContainerId, type Network, type NetworkId, NO_SERVICE, type NodeId } from '../../../model/index.ts';
+import {
+  type ContainerId,
+  type Network,
+  type NetworkId,
+  NO_SERVICE,
+  type NodeEnd,
+  type NodeId,
+} from '../../../model/index.ts';
 import { cluster, put, write } from '../../../store/testing.ts';
-import { containersOn } from './containers.ts';
+import { containersOn, shownOnWorker } from './containers.ts';
 
 const front = 'front' as NetworkId;
 const at = (last: number) => [{ Network: front, Addresses: [`10.0.1.${last}/24`, `fd00::${last}/64`] }];
@@ -60,4 +67,31 @@ test('on a network to which nodes give the addresses no others are made up', () 
   expect(containersOn(store, lan, 'node1' as NodeId)).toEqual({
     c1: { Name: 'web.1.task1', EndpointID: '', MacAddress: '', IPv4Address: '', IPv6Address: '' },
   });
+});
+
+const end = (Name: string, Ingress: boolean, third: number): NodeEnd => ({
+  network: {
+    ...{ Kind: 'network', Network: `${Name}-id` as NetworkId, Name, Ingress, Internal: false },
+    ...{ VxlanID: 4096 + third, DataPathPort: 4789, Subnets: [`10.0.${third}.0/24`] },
+  },
+  addresses: [`10.0.${third}.3/24`],
+});
+const ends = [end('ingress', true, 0), end('front', false, 1)];
+
+test.each(['ingress', 'ingress-id'])('a worker without containers in %s shows its own end there', (text) => {
+  expect(shownOnWorker(undefined, text, ends)).toMatchObject({
+    ...{ Name: 'ingress', Id: 'ingress-id', Scope: 'swarm', Ingress: true },
+    IPAM: { Config: [{ Subnet: '10.0.0.0/24' }] },
+    Containers: { 'ingress-sbox': { Name: 'ingress-endpoint', IPv4Address: '10.0.0.3/24' } },
+  });
+});
+
+test('other networks it shows as far as its engine has them, and the engine’s own as they are', () => {
+  expect(shownOnWorker(undefined, 'front', ends)).toBeUndefined();
+  expect(shownOnWorker({ Id: 'front-id', Containers: { c1: {} } }, 'front', ends)?.Containers).toEqual({
+    c1: {},
+    'lb-front': expect.objectContaining({ Name: 'front-endpoint', IPv4Address: '10.0.1.3/24' }),
+  });
+  const own = { Id: 'other', Name: 'ingress' };
+  expect(shownOnWorker(own, 'ingress', ends)).toBe(own);
 });

@@ -6,6 +6,7 @@ import {
   chosenVxlanIds,
   formatPrefix,
   isClusterWide,
+  isEncrypted,
   modelError,
   type Network,
   type NetworkId,
@@ -24,10 +25,8 @@ import type { Exchange } from '../../http/exchange.ts';
 import { type ApiResponse, json } from '../../http/response.ts';
 import type { ApiPorts, SwarmControl } from '../../ports.ts';
 import { commit, managerOf } from '../manager-access.ts';
-import { whenAllocated } from './allocated.ts';
 import { ingressNetwork } from './find.ts';
 import { askLocal, findLocal } from './local.ts';
-import { creationWarning, hasDriver } from './warnings.ts';
 
 /** Names of networks that every machine has. */
 const machineNetworks = new Set(['bridge', 'host', 'none', 'docker_gwbridge']);
@@ -121,4 +120,55 @@ function checkFree(view: View, spec: NetworkSpec): void {
     if (block !== undefined)
       throw apiError('subnet-on-node', { subnet: formatPrefix(subnet), what: block.what, node: block.node });
   }
+}
+
+/** A leader allocates within milliseconds; one that was just chosen reads all tasks first. Then the answer does not wait for it. */
+const ALLOCATION_TIMEOUT_MS = 2_000;
+
+/** The new network once it has a subnet, or says why it has none; as it is after a while, or when it is gone again. */
+function whenAllocated(ports: ApiPorts, exchange: Exchange, id: NetworkId): Promise<Network | undefined> {
+  const manager = managerOf(ports.swarm);
+  const now = () => manager.view().get('network', id);
+  if (isDecided(now())) return Promise.resolve(now());
+  return new Promise((resolve) => {
+    const end = () => {
+      stopWatching();
+      stopWaiting();
+      exchange.signal.removeEventListener('abort', end);
+      resolve(now());
+    };
+    const stopWatching = manager.watch(({ changes }) => {
+      for (const changed of changes) if (changed.id === id && isDecided(now())) end();
+    });
+    const stopWaiting = ports.clock.after(ALLOCATION_TIMEOUT_MS, end);
+    exchange.signal.addEventListener('abort', end, { once: true });
+  });
+}
+
+function isDecided(network: Network | undefined): boolean {
+  return network === undefined || network.Allocated !== undefined || network.Internal.Waiting !== undefined;
+}
+
+/** What a network lacks as yet, told to whoever makes one; empty where it lacks nothing. */
+export function creationWarning(view: View, spec: NetworkSpec): string {
+  const { Driver = '' } = spec;
+  if (!isClusterWide(spec))
+    return hasDriver(view, Driver) ? '' : `services on this network wait until a node has the driver ${Driver}`;
+  return isEncrypted(spec) && !canEncrypt(view)
+    ? 'services on this network wait until a node has WireGuard: `ruche doctor` says there how to get it'
+    : '';
+}
+
+/** Whether the engine of any node has a driver of networks. Walks the nodes until it finds one. */
+function hasDriver(view: View, driver: string): boolean {
+  for (const { Description } of view.list('node'))
+    if (Description?.Engine?.Plugins?.some(({ Type, Name }) => Type === 'Network' && Name === driver) === true)
+      return true;
+  return false;
+}
+
+/** Whether any node does. Walks them until it finds one. */
+function canEncrypt(view: View): boolean {
+  for (const { Description } of view.list('node')) if (Description?.Internal?.TunnelKeys !== undefined) return true;
+  return false;
 }

@@ -8,11 +8,10 @@ import type { ApiPorts } from '../../ports.ts';
 import { taskName } from '../lookup.ts';
 import { freshView } from '../manager-access.ts';
 import { type Shown, showNetwork } from '../representation.ts';
-import { containersOn } from './containers.ts';
+import { containersOn, shownOnWorker } from './containers.ts';
 import { predefinedShown } from './filters.ts';
 import { findNetwork, networkNamed } from './find.ts';
 import { findLocal } from './local.ts';
-import { shownOnWorker } from './worker.ts';
 
 /** An id of a network of one machine: no swarm network has it. */
 const LOCAL_ID = /^[0-9a-f]{64}$/;

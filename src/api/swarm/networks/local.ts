@@ -1,10 +1,10 @@
 import { baseError, RucheError } from '../../../base/index.ts';
 import { controlError } from '../../../control/index.ts';
+import { NETWORK_OPTION } from '../../../engine/docker/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { encodeJson } from '../../http/response.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Shown } from '../representation.ts';
-import { asSwarms, swarmIdOf } from './engine-side.ts';
 
 /** What is asked of the networks of this machine's own engine. */
 interface Question {
@@ -62,4 +62,22 @@ export async function listLocal(ports: ApiPorts, exchange: Exchange): Promise<re
 /** Whether it is the engine's part in a network of the swarm whose manager this node is. */
 function isKnownHere({ swarm }: ApiPorts, network: Shown): boolean {
   return swarm.manager() !== undefined && swarmIdOf(network) !== undefined;
+}
+
+/** The swarm's network that a Docker Engine has under the same name for the containers of this node; `undefined` of the engine's own. */
+function swarmIdOf({ Labels }: Shown): string | undefined {
+  // The Engine API's own shape.
+  return (Labels as Readonly<Record<string, string>> | null | undefined)?.[NETWORK_OPTION];
+}
+
+/** As a node shows it that holds no list of the swarm's networks. */
+function asSwarms(network: Shown): Shown {
+  const Id = swarmIdOf(network);
+  if (Id === undefined) return network;
+  return { ...network, Id, Scope: 'swarm', Driver: 'overlay', IPAM: plainIpam(network.IPAM), Options: {}, Labels: {} };
+}
+
+function plainIpam(ipam: unknown): object {
+  // The Engine API's own shape.
+  return { ...(ipam as object), Driver: 'default', Options: null };
 }

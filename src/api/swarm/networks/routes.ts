@@ -3,12 +3,14 @@ import type { Exchange } from '../../http/exchange.ts';
 import { type ApiResponse, empty, json } from '../../http/response.ts';
 import { type Route, route } from '../../http/route.ts';
 import type { ApiPorts } from '../../ports.ts';
+import { freshView } from '../manager-access.ts';
+import { showNetwork } from '../representation.ts';
 import { createNetwork } from './create.ts';
+import { networkFilters, passes } from './filters.ts';
 import { findNetwork } from './find.ts';
 import { inspectNetwork } from './inspect.ts';
-import { listNetworks } from './list.ts';
-import { askLocal, localPath } from './local.ts';
-import { deleteNetwork, pruneNetworks } from './remove.ts';
+import { askLocal, listLocal, localPath } from './local.ts';
+import { deleteNetwork, isUsed, pruneNetworks } from './remove.ts';
 
 /** Networks: those of the swarm, and those that this machine's own engine has beside them. */
 export function networkRoutes(ports: ApiPorts): readonly Route[] {
@@ -33,4 +35,16 @@ async function join(ports: ApiPorts, exchange: Exchange, how: 'connect' | 'disco
   const path = `${localPath(name)}/${how}`;
   const answer = await askLocal(ports, exchange, { method: 'POST', path, text });
   return answer === undefined ? empty() : json(answer);
+}
+
+/** `GET /networks`: those of the swarm where this node is a manager, and those of its own engine. */
+async function listNetworks(ports: ApiPorts, exchange: Exchange): Promise<ApiResponse> {
+  const filters = networkFilters(exchange.query);
+  const local = await listLocal(ports, exchange);
+  if (ports.swarm.manager() === undefined) return json(local);
+  const view = await freshView(ports.swarm, exchange.signal);
+  const own = [...view.list('network')]
+    .filter((network) => passes(filters, network, () => isUsed(view, network)))
+    .map((network) => showNetwork(network, exchange.apiMinor));
+  return json([...own, ...local]);
 }

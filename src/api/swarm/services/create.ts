@@ -5,8 +5,7 @@ import type { ApiResponse } from '../../http/response.ts';
 import { json } from '../../http/response.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { commit, managerOf } from '../manager-access.ts';
-import { acceptSpec, credentialsOf, fitToStore, readServiceSpec, stillFits } from './spec.ts';
-import { serviceWarnings } from './warnings.ts';
+import { acceptSpec, credentialsOf, fitToStore, readServiceSpec, serviceWarnings, stillFits } from './spec.ts';
 
 /** Clients older than this expect no `Warnings` in the answer to a creation. */
 const WARNINGS_SINCE_MINOR = 42;

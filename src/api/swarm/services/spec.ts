@@ -3,7 +3,9 @@ import {
   acceptServiceSpec,
   checkReferencesExist,
   configReferences,
+  limits,
   type PullCredentials,
+  reservations,
   type ServiceId,
   type ServiceSpec,
   secretReferences,
@@ -58,4 +60,20 @@ function referencesOf({ TaskTemplate }: ServiceSpec) {
 export function credentialsOf(exchange: Exchange): PullCredentials | undefined {
   const sent = exchange.header('x-registry-auth');
   return sent === undefined || sent === '' ? undefined : { RegistryAuth: sent };
+}
+
+/** What a person should know of an accepted spec, in the answer to its creation or update. */
+export function serviceWarnings({ TaskTemplate = {} }: ServiceSpec): readonly string[] {
+  const limit = limits(TaskTemplate);
+  const reserved = reservations(TaskTemplate);
+  const warnings: string[] = [];
+  if (limit.nanoCpus > 0 && reserved.nanoCpus > limit.nanoCpus)
+    warnings.push(
+      `--reserve-cpu (${reserved.nanoCpus / 1e9}) is above --limit-cpu (${limit.nanoCpus / 1e9}): nodes keep free what a task can never use`,
+    );
+  if (limit.memoryBytes > 0 && reserved.memoryBytes > limit.memoryBytes)
+    warnings.push(
+      `--reserve-memory (${reserved.memoryBytes} bytes) is above --limit-memory (${limit.memoryBytes} bytes): nodes keep free what a task can never use`,
+    );
+  return warnings;
 }

@@ -17,8 +17,7 @@ import { json } from '../../http/response.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { findObject } from '../lookup.ts';
 import { commit, managerOf } from '../manager-access.ts';
-import { acceptSpec, credentialsOf, fitToStore, readServiceSpec, stillFits } from './spec.ts';
-import { serviceWarnings } from './warnings.ts';
+import { acceptSpec, credentialsOf, fitToStore, readServiceSpec, serviceWarnings, stillFits } from './spec.ts';
 
 const PLACEHOLDER_NAME = 'unnamed';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { onNetworks } from './container-dns.ts';
+import { onNetworks } from './networks.ts';
 import type { Crossing } from './translation.ts';
 
 const create: Crossing = {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { serviceWarnings } from './warnings.ts';
+import { serviceWarnings } from './spec.ts';
 
 const resources = (Reservations: object, Limits: object) =>
   serviceWarnings({ TaskTemplate: { Resources: { Reservations, Limits } } });

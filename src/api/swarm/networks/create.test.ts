@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { cluster, put, write } from '../../../store/testing.ts';
-import { creationWarning } from './warnings.ts';
+import { creationWarning } from './create.ts';
 
 test('who makes a network is told what that network lacks', () => {
   const view = cluster({ nodes: 1 });

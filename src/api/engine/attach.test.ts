@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { areDetachKeys } from './detach-keys.ts';
+import { areDetachKeys } from './attach.ts';
 
 test('keys are single characters or control keys', () => {
   for (const keys of ['a', 'ctrl-p,ctrl-q', 'ctrl-@', 'ctrl-\\,x', 'ctrl-_']) expect(areDetachKeys(keys)).toBe(true);
