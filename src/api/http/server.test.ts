@@ -8,10 +8,10 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { apiError } from '../errors.ts';
 import type { Exchange } from './exchange.ts';
 import { bind } from './listeners.ts';
-import { ACTION_TIMEOUT_MS } from './pipeline.ts';
+import { ACTION_TIMEOUT_MS, type Middleware, measureLatency } from './pipeline.ts';
 import { type ApiResponse, json, list } from './response.ts';
 import { standardHeaders } from './response-writer.ts';
-import { type Route, route, unboundedRoute } from './route.ts';
+import { failWith, type Route, route, unboundedRoute } from './route.ts';
 import { Router } from './router.ts';
 import { createHttpServer, type HttpOptions } from './server.ts';
 import { LINGER_MS } from './socket-errors.ts';
@@ -469,5 +469,24 @@ describe('listeners', () => {
       stopping: new AbortController().signal,
     });
     await expect(bind(fresh, { kind: 'unix', path, group: 'no-such-group' })).rejects.toThrow('groupadd no-such-group');
+  });
+});
+
+describe('middleware', () => {
+  test('can filter the elements of a list before they are encoded', async () => {
+    const firstOnly: Middleware = async (_exchange, next) => {
+      const response = await next();
+      return response.kind === 'list' ? { ...response, elements: [...response.elements].slice(0, 1) } : response;
+    };
+    await start({ middleware: [firstOnly] });
+    expect(JSON.parse((await call('GET', '/many')).text)).toMatchObject([{ at: 0 }]);
+  });
+
+  test('latency is recorded for bounded routes only, with the status of a denial by inner middleware', async () => {
+    const recorded: string[] = [];
+    const measure = measureLatency((method, path) => (status) => void recorded.push(`${method} ${path} ${status}`));
+    await start({ middleware: [measure, failWith(() => apiError('swarm-not-locked'))] });
+    for (const target of ['/cut', '/nosuch', '/echo/x']) expect((await call('GET', target)).status).toBe(409);
+    await vi.waitFor(() => expect(recorded).toEqual(['GET /echo/{id} 409']));
   });
 });
