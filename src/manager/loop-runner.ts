@@ -1,20 +1,21 @@
 import {
   AssertionFailed,
+  Backoff,
   type Cancel,
   type Clock,
   type Instant,
   messageOf,
   type Random,
   RucheError,
+  sleep,
 } from '../base/index.ts';
 import { type Loop, type LoopContext, type Quarantined, takeAll, takenBack } from '../control/index.ts';
 import type { ManagerLog, NextTurn } from '../replication/index.ts';
 import { type Commit, type Outcome, sizeOf, type Transaction, type View } from '../store/index.ts';
 import type { Proposer } from './proposer.ts';
 
-/** Rest of a loop after it threw, ms: doubled from the first to the second while it goes on throwing. */
-const FIRST_REST_MS = 1_000;
-const LONGEST_REST_MS = 60_000;
+/** The backoff before a loop that threw is restarted. */
+const RESTART_BACKOFF = { initialMs: 1_000, maxMs: 60_000 };
 
 /** Rest, ms, after proposals could not be written (disk full, no leader): the disk is not asked again at once. */
 const REFUSED_REST_MS = 1_000;
@@ -60,7 +61,7 @@ export class LoopRunner {
   #isActing = false;
   #isMarked = false;
   #restUntil: Instant = 0;
-  #restMs = FIRST_REST_MS;
+  readonly #backoff = new Backoff(RESTART_BACKOFF);
   #needsStart = true;
   #idleActs = 0;
   #alarm: Cancel | undefined;
@@ -76,7 +77,7 @@ export class LoopRunner {
     this.#isRunning = true;
     this.#needsStart = true;
     this.#restUntil = 0;
-    this.#restMs = FIRST_REST_MS;
+    this.#backoff.reset();
     this.#wake();
   }
 
@@ -152,7 +153,7 @@ export class LoopRunner {
     let step: IteratorResult<undefined, readonly Transaction[]> = { done: true, value: [] };
     this.#guard(() => {
       step = steps.next();
-      if (step.done === true) this.#restMs = FIRST_REST_MS;
+      if (step.done === true) this.#backoff.reset();
     });
     return step;
   }
@@ -191,9 +192,7 @@ export class LoopRunner {
       const [result] = await proposer.submitAll([nothing], 'control');
       if (result?.status !== 'rejected' || generation !== this.#generation) return;
       log.warn({ loop: loop.name, error: messageOf(result.reason) }, 'log does not answer');
-      await new Promise<void>((resolve) => {
-        clock.after(REFUSED_REST_MS, resolve);
-      });
+      await sleep(clock, REFUSED_REST_MS);
     }
   }
 
@@ -229,7 +228,7 @@ export class LoopRunner {
     if (this.#idleActs < MAX_IDLE_ACTS + this.#options.view.count('task') / TASKS_AN_IDLE_ACT) return;
     this.#idleActs = 0;
     this.#options.log.error({ loop: this.#options.loop.name }, 'loop asks to act and decides nothing');
-    this.#rest(FIRST_REST_MS);
+    this.#rest(RESTART_BACKOFF.initialMs);
   }
 
   #sleep(ms: number | undefined): void {
@@ -255,10 +254,10 @@ export class LoopRunner {
     } catch (error) {
       const facts = error instanceof AssertionFailed ? error.params : {};
       const { loop, log } = this.#options;
-      log.error({ ...facts, loop: loop.name, error: messageOf(error), restMs: this.#restMs }, 'loop failed');
+      const restMs = this.#backoff.next();
+      log.error({ ...facts, loop: loop.name, error: messageOf(error), restMs }, 'loop failed');
       this.#needsStart = true;
-      this.#rest(this.#restMs);
-      this.#restMs = Math.min(this.#restMs * 2, LONGEST_REST_MS);
+      this.#rest(restMs);
     }
   }
 

@@ -1,5 +1,4 @@
-import type { Random } from '../../base/index.ts';
-import { assert } from '../../base/index.ts';
+import { assert, type Random, Semaphore } from '../../base/index.ts';
 import {
   type CertificateFacts,
   caError,
@@ -24,7 +23,7 @@ export class NodeIdentity implements Credentials {
   #facts: CertificateFacts;
   /** Unknown where a manager of an earlier version has its roots in its log alone. */
   #tlsInfo: Cluster['TLSInfo'] | undefined;
-  #last: Promise<void> = Promise.resolve();
+  readonly #mutex = new Semaphore(1);
 
   private constructor(keeper: KeyKeeper, stored: StoredIdentity) {
     this.#keeper = keeper;
@@ -89,7 +88,7 @@ export class NodeIdentity implements Credentials {
 
   /** Locks what only this node may know as its cluster wants. A key that stood there in clear shows as exposed from then on. */
   lock(lock: Lock): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#mutex.run(async () => {
       const before = this.#stored;
       try {
         await this.#keeper.follow(lock);
@@ -111,7 +110,7 @@ export class NodeIdentity implements Credentials {
   }
 
   #change(next: (stored: StoredIdentity) => StoredIdentity): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#mutex.run(async () => {
       const before = this.#stored;
       const changed = next(before);
       if (changed === before) return;
@@ -119,13 +118,6 @@ export class NodeIdentity implements Credentials {
       this.#use(changed);
       this.#listener(changed.certificate !== before.certificate);
     });
-  }
-
-  #inTurn(work: () => Promise<void>): Promise<void> {
-    const done = this.#last.then(work);
-    // Its caller hears of a failure; the next one has its turn all the same.
-    this.#last = done.catch(() => undefined);
-    return done;
   }
 
   #use(stored: StoredIdentity): void {

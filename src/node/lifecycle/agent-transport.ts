@@ -1,4 +1,4 @@
-import type { Instant } from '../../base/index.ts';
+import { Backoff, type Instant } from '../../base/index.ts';
 import type { Manager } from '../../manager/index.ts';
 import { type AgentConnection, memoryTransport, type Schedule, type Transport } from '../../rpc/index.ts';
 
@@ -65,22 +65,22 @@ export class AgentWay implements Transport {
   }
 }
 
-/** After the first question, ms. It may have got no answer, and meanwhile former managers go on as a swarm of their own. */
-const FIRST_REST_MS = 2_000;
-/** After many, ms: each costs the node's agent a session. */
-const LONGEST_REST_MS = 30_000;
+/**
+ * The first retry comes soon, because the request may have been lost while the former managers continue as a separate cluster. Later
+ * retries are rare, because each one costs the agent its session.
+ */
+const REQUEST_BACKOFF = { initialMs: 2_000, maxMs: 30_000 };
 
 /** When a node asks a manager that takes it for none: at once, and ever more rarely as long as that goes on. */
 export class AskPace {
   #nextAt: Instant = Number.NEGATIVE_INFINITY;
-  #restMs = FIRST_REST_MS;
+  readonly #backoff = new Backoff(REQUEST_BACKOFF);
 
   /** Whether to ask now; counts it as done if so. */
   take(now: Instant): boolean {
     if (now < this.#nextAt) return false;
-    const isAnew = now > this.#nextAt + LONGEST_REST_MS;
-    this.#restMs = isAnew ? FIRST_REST_MS : Math.min(2 * this.#restMs, LONGEST_REST_MS);
-    this.#nextAt = now + this.#restMs;
+    if (now > this.#nextAt + REQUEST_BACKOFF.maxMs) this.#backoff.reset();
+    this.#nextAt = now + this.#backoff.next();
     return true;
   }
 }

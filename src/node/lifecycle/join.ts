@@ -1,4 +1,4 @@
-import { baseError, type Clock, messageOf, RucheError } from '../../base/index.ts';
+import { type Clock, messageOf, RucheError, withTimeout } from '../../base/index.ts';
 import { isRootOfToken, parseJoinToken } from '../../ca/index.ts';
 import { managerError } from '../../manager/index.ts';
 import {
@@ -97,20 +97,13 @@ class Talk {
   async ask(question: AgentMessage): Promise<ManagerMessage> {
     this.#signal.throwIfAborted();
     if (this.#closed !== undefined) throw rpcError('join-refused', { reason: this.#closed });
-    const answered = Promise.withResolvers<ManagerMessage>();
-    this.#answered = answered;
-    const fail = (): void => answered.reject(this.#signal.reason);
-    const cancel = this.#clock.after(ANSWER_TIMEOUT_MS, () =>
-      answered.reject(baseError('deadline-passed', { what: 'joining the swarm', timeoutMs: ANSWER_TIMEOUT_MS })),
-    );
-    this.#signal.addEventListener('abort', fail, { once: true });
-    try {
+    const limit = { timeoutMs: ANSWER_TIMEOUT_MS, what: 'joining the swarm', signal: this.#signal };
+    return withTimeout(this.#clock, limit, () => {
+      const response = Promise.withResolvers<ManagerMessage>();
+      this.#answered = response;
       this.#connection.send(question);
-      return await answered.promise;
-    } finally {
-      cancel();
-      this.#signal.removeEventListener('abort', fail);
-    }
+      return response.promise;
+    });
   }
 }
 

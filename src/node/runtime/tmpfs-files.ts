@@ -2,7 +2,7 @@ import { existsSync, lstatSync } from 'node:fs';
 import { chmod, chown, mkdir, readdir, rm, rmdir, stat, statfs, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { TaskFile, TaskFiles } from '../../agent/index.ts';
-import { messageOf, RucheError } from '../../base/index.ts';
+import { messageOf, RucheError, Semaphore } from '../../base/index.ts';
 import type { TaskId } from '../../model/index.ts';
 import { execOutput } from '../../os/index.ts';
 import { nodeError } from '../errors.ts';
@@ -27,7 +27,7 @@ export class TmpfsFiles implements TaskFiles {
   readonly #directory: string;
   /** Those with a folder: most tasks have none, and cost no call of the system. */
   readonly #tasks: Set<TaskId>;
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #mutex = new Semaphore(1);
 
   private constructor(directory: string, tasks: readonly string[]) {
     this.#directory = directory;
@@ -44,7 +44,7 @@ export class TmpfsFiles implements TaskFiles {
   }
 
   write(taskId: TaskId, files: readonly TaskFile[]): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#mutex.run(async () => {
       const folder = join(this.#directory, taskId);
       await this.#claimDirectory();
       this.#tasks.add(taskId);
@@ -64,11 +64,11 @@ export class TmpfsFiles implements TaskFiles {
   }
 
   isWhole(taskId: TaskId): Promise<boolean> {
-    return this.#inTurn(async () => this.#tasks.has(taskId) && existsSync(this.pathOf(taskId, WHOLE)));
+    return this.#mutex.run(async () => this.#tasks.has(taskId) && existsSync(this.pathOf(taskId, WHOLE)));
   }
 
   empty(taskId: TaskId): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#mutex.run(async () => {
       if (!this.#tasks.has(taskId)) return;
       await rm(this.pathOf(taskId, WHOLE), { force: true });
       for (const place of await readdir(join(this.#directory, taskId))) {
@@ -80,13 +80,13 @@ export class TmpfsFiles implements TaskFiles {
   }
 
   remove(taskId: TaskId): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#mutex.run(async () => {
       if (this.#tasks.has(taskId)) await this.#remove([taskId]);
     });
   }
 
   keepOnly(isKept: (taskId: TaskId) => boolean): Promise<void> {
-    return this.#inTurn(() => this.#remove([...this.#tasks].filter((taskId) => !isKept(taskId))));
+    return this.#mutex.run(() => this.#remove([...this.#tasks].filter((taskId) => !isKept(taskId))));
   }
 
   async #claimDirectory(): Promise<void> {
@@ -124,12 +124,6 @@ export class TmpfsFiles implements TaskFiles {
     if (this.#tasks.size > 0 || !isOurs(directory)) return;
     if (await isMountPoint(directory)) await run('umount', '--lazy', directory);
     await rmdir(directory);
-  }
-
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const done = this.#last.then(work, work);
-    this.#last = done;
-    return done;
   }
 }
 

@@ -1,4 +1,4 @@
-import { type Clock, isRetryable, messageOf, RucheError } from '../../../base/index.ts';
+import { type Clock, isRetryable, messageOf, RucheError, sleep } from '../../../base/index.ts';
 import type { Node, NodeId } from '../../../model/index.ts';
 import type { ManagerLog } from '../../../replication/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -93,9 +93,7 @@ export class NodeWriter {
         return true;
       }
       log.warn({ nodeId, error: messageOf(error) }, 'node not written');
-      await new Promise<void>((resolve) => {
-        clock.after(REFUSED_REST_MS, resolve);
-      });
+      await sleep(clock, REFUSED_REST_MS);
       return false;
     }
   }

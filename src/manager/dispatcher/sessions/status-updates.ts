@@ -1,4 +1,4 @@
-import { type Clock, type Instant, isRetryable, messageOf, RucheError } from '../../../base/index.ts';
+import { type Clock, type Instant, isRetryable, messageOf, RucheError, sleep } from '../../../base/index.ts';
 import {
   compareStates,
   equalCanonical,
@@ -169,9 +169,7 @@ export class StatusIntake {
   }
 
   #rest(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#options.clock.after(REFUSED_REST_MS, resolve);
-    });
+    return sleep(this.#options.clock, REFUSED_REST_MS);
   }
 }
 

@@ -1,6 +1,6 @@
 import { stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { type Clock, messageOf } from '../../../base/index.ts';
+import { type Clock, messageOf, sleep } from '../../../base/index.ts';
 import type { EngineEndpoint, EngineLink, EngineSubnet, NetworkDriver } from '../../../engine/docker/index.ts';
 import { macOf, NO_SERVICE } from '../../../model/index.ts';
 import type { NodeNetworks, RunOnText } from '../../../network/index.ts';
@@ -81,8 +81,7 @@ export class ContainerLinks implements NetworkDriver {
   async #giveRules(namespace: string): Promise<void> {
     const { clock, log, networks, run } = this.#options;
     try {
-      for (let look = 0; look < MOST_LOOKS && !(await isMounted(namespace)); look++)
-        await new Promise<void>((resolve) => void clock.after(LOOK_EVERY_MS, resolve));
+      for (let look = 0; look < MOST_LOOKS && !(await isMounted(namespace)); look++) await sleep(clock, LOOK_EVERY_MS);
       const addresses = this.#expected.get(namespace) ?? [];
       await run(['nsenter', `--net=${namespace}`, 'nft', '-f', '-'], networks.rulesFor(addresses));
     } catch (error) {

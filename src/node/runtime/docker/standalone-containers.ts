@@ -1,4 +1,4 @@
-import { baseError, type Cancel, type Clock, type Instant, messageOf } from '../../../base/index.ts';
+import { type Cancel, type Clock, type Instant, messageOf, withTimeoutSignal } from '../../../base/index.ts';
 import type { EngineSubnet } from '../../../engine/docker/index.ts';
 import { managerError } from '../../../manager/index.ts';
 import { equalCanonical, type NetworkId, type TaskId, type TaskInNetwork } from '../../../model/index.ts';
@@ -135,17 +135,12 @@ export class HandRunContainers {
     const id = network as NetworkId; // the network was made with it
     const given = await port.attach({ network: id, addresses });
     this.#starting.add(given.taskId);
-    const late = new AbortController();
-    const cancel = clock.after(JOIN_TIMEOUT_MS, () =>
-      late.abort(baseError('deadline-passed', { what: 'joining the network', timeoutMs: JOIN_TIMEOUT_MS })),
-    );
     try {
-      await networks.joined(given.taskId, [id], late.signal);
+      const limit = { timeoutMs: JOIN_TIMEOUT_MS, what: 'joining the network' };
+      await withTimeoutSignal(clock, limit, (signal) => networks.joined(given.taskId, [id], signal));
     } catch (error) {
       await this.#detach(given.taskId);
       throw error;
-    } finally {
-      cancel();
     }
     return given;
   }

@@ -1,5 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import type { ConfigNetwork, ConfigNetworkStore } from '../../../api/engine/index.ts';
+import { Semaphore } from '../../../base/index.ts';
 import type { NetworkSettings } from '../../../model/index.ts';
 import { replaceFile } from '../../../os/index.ts';
 import { nodeError } from '../../errors.ts';
@@ -8,7 +9,7 @@ import { nodeError } from '../../errors.ts';
 export class ConfigNetworks implements ConfigNetworkStore {
   readonly #path: string;
   #networks: readonly ConfigNetwork[];
-  #changed: Promise<void> = Promise.resolve();
+  readonly #mutex = new Semaphore(1);
 
   private constructor(path: string, networks: readonly ConfigNetwork[]) {
     this.#path = path;
@@ -33,10 +34,7 @@ export class ConfigNetworks implements ConfigNetworkStore {
       await replaceFile(this.#path, JSON.stringify(networks));
       this.#networks = networks;
     };
-    // After the one before, however that ended.
-    const changed = this.#changed.then(change, change);
-    this.#changed = changed;
-    return changed;
+    return this.#mutex.run(change);
   }
 
   /** Of the network with this name; refuses where there is none. */
