@@ -1,0 +1,174 @@
+import type {
+  ClusterId,
+  ConfigId,
+  ContainerId,
+  NetworkId,
+  NodeId,
+  SecretId,
+  ServiceId,
+  ServiceSpec,
+  TaskId,
+  TaskStatus,
+  VolumeId,
+} from '../../src/model/index.ts';
+import type { Tables, WritableTable } from '../../src/store/index.ts';
+
+export const NOW = 1_767_225_600_000;
+export const TIMESTAMP = '2026-01-01T00:00:00Z';
+
+export const nodeId = 'node1'.padEnd(25, '0') as NodeId;
+export const serviceId = 'service1'.padEnd(25, '0') as ServiceId;
+export const taskId = 'task1'.padEnd(25, '0') as TaskId;
+export const networkId = 'network1'.padEnd(25, '0') as NetworkId;
+export const containerId = 'c'.repeat(64) as ContainerId;
+
+/** Deterministic stand-in for keys, seeds and payloads. */
+export const sampleBytes = (length: number, first = 0) => Uint8Array.from({ length }, (_, at) => first + at);
+
+const meta = { Version: { Index: 1 }, CreatedAt: TIMESTAMP, UpdatedAt: TIMESTAMP };
+const Labels = { tier: 'web' };
+const port = { Protocol: 'tcp', TargetPort: 80, PublishedPort: 8080, PublishMode: 'ingress' } as const;
+const attachment = { Network: networkId, Addresses: ['10.0.1.2/24'] };
+
+const serviceSpec: ServiceSpec = {
+  Name: 'web',
+  Labels,
+  // The memory limit is beyond 2^53, so it pins the encoding of a bigint.
+  TaskTemplate: {
+    ContainerSpec: { Image: 'nginx:1.27' },
+    Resources: { Limits: { MemoryBytes: 2n ** 60n } },
+    Networks: [{ Target: networkId }],
+  },
+  Mode: { Replicated: { Replicas: 2 } },
+  EndpointSpec: { Ports: [port] },
+};
+
+export const taskStatus: TaskStatus = {
+  Timestamp: TIMESTAMP,
+  State: 'running',
+  Message: 'started',
+  ContainerStatus: { ContainerID: containerId, PID: 42 },
+};
+
+type WithFullInternal<T> = T extends { Internal: infer I } ? T & { readonly Internal: Required<I> } : never;
+
+/** One object of each kind that transactions write. The type requires every field of `Internal`. */
+export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T]> } = {
+  cluster: {
+    ID: 'cluster1' as ClusterId,
+    ...meta,
+    Spec: { Name: 'default', Raft: { SnapshotInterval: 10_000 } },
+    TLSInfo: { TrustRoot: 'root', CertIssuerSubject: 'subject', CertIssuerPublicKey: 'public key' },
+    RootRotationInProgress: true,
+    DefaultAddrPool: ['10.0.0.0/8'],
+    SubnetSize: 24,
+    DataPathPort: 4789,
+    Internal: {
+      Revision: 1,
+      RootCACert: 'root',
+      RootCAKey: 'root key',
+      WorkerJoinToken: 'worker token',
+      ManagerJoinToken: 'manager token',
+      RootRotation: {
+        CACert: 'next',
+        CAKey: 'next key',
+        CrossSignedCACert: 'cross',
+        WorkerJoinToken: 'w',
+        ManagerJoinToken: 'm',
+      },
+      FormerRoots: [{ CACert: 'former', CrossSignedCACert: 'cross' }],
+      FormerManagers: [{ ID: nodeId, Until: NOW }],
+      LastForcedRotation: 1,
+      UnlockKey: 'unlock key',
+      Epoch: 1,
+      FeatureLevel: 1,
+      FeatureVersion: '0.1.0',
+      Brake: { Since: NOW, Until: NOW + 30_000, Lost: 3, Of: 5 },
+      RestingVxlanIds: [{ Network: networkId, IsIngress: true, Ids: [4096], Until: NOW }],
+    },
+  },
+  node: {
+    ID: nodeId,
+    ...meta,
+    Spec: { Labels, Role: 'manager', Availability: 'active' },
+    Description: { Hostname: 'alpha', Resources: { NanoCPUs: 2e9 }, Internal: { DataPath: { MTU: 1500 } } },
+    Status: { State: 'ready', Addr: '192.0.2.1' },
+    ManagerStatus: { Reachability: 'reachable', Addr: '192.0.2.1:2377' },
+    Internal: {
+      Revision: 1,
+      Role: 'manager',
+      Membership: 'accepted',
+      SessionID: 'session',
+      BootID: 'boot',
+      Holder: nodeId,
+      DownSince: NOW,
+      Lost: { By: nodeId, With: 1 },
+      Certificates: [{ Fingerprint: 'ab', ValidFrom: NOW, ValidUntil: NOW + 1 }],
+      ManagerUntil: NOW,
+      WantedIssuer: 'public key',
+      Attachments: [{ ...attachment, IdleSince: NOW }],
+    },
+  },
+  service: {
+    ID: serviceId,
+    ...meta,
+    Spec: serviceSpec,
+    PreviousSpec: serviceSpec,
+    Endpoint: { Ports: [port], VirtualIPs: [{ NetworkID: networkId, Addr: '10.0.1.3/24' }] },
+    UpdateStatus: { State: 'updating', StartedAt: TIMESTAMP, Message: 'update in progress' },
+    Internal: {
+      Revision: 1,
+      SpecVersion: 1,
+      SpecBackAt: 1,
+      PreviousSpecVersion: 1,
+      Credentials: { RegistryAuth: 'auth' },
+      PreviousCredentials: { RegistryAuth: 'previous auth' },
+      Rollout: { Version: 1, Slots: 2, Failed: [taskId] },
+    },
+  },
+  task: {
+    ID: taskId,
+    ...meta,
+    ServiceID: serviceId,
+    Slot: 1,
+    NodeID: nodeId,
+    Status: taskStatus,
+    DesiredState: 'running',
+    NetworksAttachments: [attachment],
+    Internal: {
+      Revision: 1,
+      SpecVersion: 1,
+      AppliedAt: NOW,
+      RanSince: NOW,
+      StartAt: NOW,
+      StartAfter: taskId,
+      StartBy: NOW,
+      HasSlot: true,
+      LeaveBy: NOW,
+      Attachment: { Network: networkId, ContainerID: containerId, Names: ['shell'] },
+      ByUpdate: true,
+    },
+  },
+  network: {
+    ID: networkId,
+    ...meta,
+    Spec: { Name: 'backend', Driver: 'overlay' },
+    Allocated: { IPAM: { Driver: 'default', Config: [{ Subnet: '10.0.1.0/24', Gateway: '10.0.1.1' }] } },
+    Internal: { Revision: 1, Resting: [{ Address: '10.0.1.4', Until: NOW }], Waiting: 'no free subnet' },
+  },
+  secret: {
+    ID: 'secret1' as SecretId,
+    ...meta,
+    Spec: { Name: 'password' },
+    Internal: { Revision: 1, Data: 'c2VjcmV0' },
+  },
+  config: { ID: 'config1' as ConfigId, ...meta, Spec: { Name: 'site', Data: 'Y29uZmln' }, Internal: { Revision: 1 } },
+  volume: {
+    ID: 'volume1' as VolumeId,
+    ...meta,
+    Name: 'data',
+    Driver: 'csi',
+    Spec: { Availability: 'active' },
+    Internal: { Revision: 1 },
+  },
+};
