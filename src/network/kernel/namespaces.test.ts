@@ -56,7 +56,7 @@ test('what is gone is not removed again; what a program says is told', async () 
   const namespaces = new NetworkNamespaces(failing, directory);
   await expect(namespaces.make('task1', signal)).rejects.toMatchObject({
     code: 'network-namespace-failed',
-    facts: { why: 'no room' },
+    params: { why: 'no room' },
   });
   await expect(namespaces.make('../etc', signal)).rejects.toMatchObject({ code: 'network-namespace-name-invalid' });
 });
