@@ -5,12 +5,10 @@
  * - No step takes more than 20 ms; every queue has a limit and refuses beyond it.
  */
 export { Attachments } from './attachments.ts';
-export { type BootstrapInput, bootstrap, type ClusterAuthority, managerNode } from './bootstrap.ts';
+export { type BootstrapInput, bootstrap, type ClusterAuthority, epochAfter, managerNode } from './bootstrap.ts';
 export { type AskManager, factsOfNetwork, type Peer, toldNetworks } from './dispatcher/index.ts';
 export { managerError } from './errors.ts';
-export { epochAfter } from './force-new-cluster.ts';
+export type { ManagerFigures, ManagerOptions } from './manager.ts';
 export { Manager, startManager } from './manager.ts';
-export type { ManagerOptions } from './manager-options.ts';
 export type { NewCertificate } from './membership/index.ts';
 export { Members } from './membership/raft-members.ts';
-export type { ManagerFigures } from './stats.ts';

@@ -6,8 +6,7 @@ import { type AgentConnection, type ManagerMessage, memoryPair } from '../rpc/in
 import type { Commit, View } from '../store/index.ts';
 import { put, serviceObject } from '../store/testing.ts';
 import { bootstrap } from './bootstrap.ts';
-import { type Manager, startManager } from './manager.ts';
-import type { ManagerOptions } from './manager-options.ts';
+import { type Manager, type ManagerOptions, startManager } from './manager.ts';
 import { bootstrapInput } from './testing.ts';
 
 const firstEntry = bootstrap(bootstrapInput());

@@ -1,13 +1,37 @@
-import { assert, type Cancel, type Instant, messageOf, RucheError } from '../base/index.ts';
-import { createLoops, demotion } from '../control/index.ts';
-import type { NodeId } from '../model/index.ts';
+import {
+  assert,
+  type Cancel,
+  type Clock,
+  type Instant,
+  messageOf,
+  type Random,
+  RucheError,
+  type Stopwatch,
+} from '../base/index.ts';
+import { createLoops, demotion, type Loop, type Quarantined } from '../control/index.ts';
+import {
+  entriesForSlowFollowers,
+  type KindName,
+  kindNames,
+  kinds,
+  type NodeId,
+  type NodeState,
+  oldSnapshots,
+  type RucheVersion,
+  snapshotInterval,
+  type TaskState,
+} from '../model/index.ts';
+import type { Status } from '../raft/index.ts';
 import {
   type Leadership,
   type ManagerLog,
   type NextTurn,
   nextTurn,
+  openLinkedLog,
   type ReplicatedLog,
   replicationError,
+  type SnapshotWishes,
+  type StoreLine,
   StoreMachine,
 } from '../replication/index.ts';
 import type { ManagerConnection } from '../rpc/index.ts';
@@ -20,21 +44,64 @@ import {
   type Watch,
   type WatchOptions,
 } from '../store/index.ts';
-import { Dispatcher, NO_CONTACT, type Peer, UnheldNodes } from './dispatcher/index.ts';
+import { takeOver } from './bootstrap.ts';
+import { type AskManager, Dispatcher, NO_CONTACT, type Peer, UnheldNodes } from './dispatcher/index.ts';
 import { managerError } from './errors.ts';
-import { noteBrake } from './eviction-pause-warning.ts';
-import { takeOver } from './force-new-cluster.ts';
 import { LeaderContact } from './leader-contact.ts';
 import { LoopRunner } from './loop-runner.ts';
-import type { ManagerOptions } from './manager-options.ts';
-import { Admission, Certificates, MemberKeeper, RemoteManagers } from './membership/index.ts';
-import { Members } from './membership/raft-members.ts';
-import { openManagerLog } from './open-log.ts';
+import { Admission, Certificates, MemberKeeper, Members, RemoteManagers } from './membership/index.ts';
 import { Proposer } from './proposer.ts';
-import { figuresOf, type ManagerFigures } from './stats.ts';
 import { StoreClock } from './store-clock.ts';
 import { AwakeTime } from './uptime-clock.ts';
-import { noteOverlaps } from './warnings.ts';
+import { noteBrake, noteOverlaps } from './warnings.ts';
+
+export interface ManagerOptions extends SnapshotWishes {
+  readonly nodeId: NodeId;
+  /** To its log, which runs elsewhere: `LogServer` at the other end. */
+  readonly line: StoreLine;
+  /** The first entry of a new swarm; of no effect where there is a cluster already. */
+  readonly bootstrap?: Transaction;
+  /** Too many of the other managers are lost for good: this one goes on without them, from what it has, in this epoch (`epochAfter`). */
+  readonly survivorEpoch?: number;
+  /** What runs here; a test has others than this version. */
+  readonly runs?: RucheVersion;
+  readonly clock: Clock;
+  /** For certificates; `clock` where that is one and the same. */
+  readonly wall?: Pick<Clock, 'now'>;
+  readonly random: Random;
+  readonly log: ManagerLog;
+  /** Called once, when the state can't be trusted any more: the process must end. */
+  readonly onFatal: (error: Error) => void;
+  /** All of `control/` unless a test wants others. */
+  readonly loops?: readonly Loop[];
+  /** Measures each entry from its proposal until it is applied here. */
+  readonly timeCommit?: Stopwatch;
+  readonly onQuarantined?: (report: Quarantined) => void;
+  /**
+   * Called once, when the cluster has taken this manager out of its log: it decides nothing any more, and its agent has no session. The daemon
+   * stops it, and goes on as what the cluster says that its node is now: a worker, most often. Only then may the log be deleted.
+   */
+  readonly onRemoved?: () => void;
+  /** A snapshot took the place of `view`: whoever follows commits has missed some. */
+  readonly onRestored?: () => void;
+  readonly nextTurn?: NextTurn;
+  /** How this manager asks others whether their nodes know of a change; absent where there are none. */
+  readonly askManager?: AskManager;
+  /** Tasks of one message of assignments, where a test wants fewer than there fit. */
+  readonly partTasks?: number;
+}
+
+/** What operators watch of a manager. Plain data. */
+export interface ManagerFigures {
+  readonly log: Status;
+  /** By observed state; those that no object is in may be missing. */
+  readonly tasks: ReadonlyMap<TaskState, number>;
+  readonly nodes: ReadonlyMap<NodeState, number>;
+  /** The number of objects of each kind that sets `countInMetrics`. */
+  readonly objects: ReadonlyMap<KindName, number>;
+  /** Agents whose session this manager holds. */
+  readonly sessions: number;
+}
 
 /**
  * Recovers the state and starts a manager on it; resolves when it leads and serves, or follows another one. Rejects with `cluster-state-empty` when there is
@@ -45,8 +112,19 @@ export async function startManager(options: ManagerOptions): Promise<Manager> {
   const store = new Store();
   const machine = new StoreMachine(store, turn, options.runs);
   const storeClock = new StoreClock(options.clock, () => store.storeTime);
-  const opened = await openManagerLog(options, { store, machine, storeClock, nextTurn: turn });
-  const { log, removal } = opened;
+  const { promise: removal, resolve: onRemoved } = Promise.withResolvers<void>();
+  const { line, clock, onFatal, isSnapshotWanted, onSnapshot = () => undefined } = options;
+  const pulse = () => {
+    const spec = store.cluster()?.Spec ?? {};
+    return {
+      storeTime: storeClock.now(),
+      snapshotInterval: snapshotInterval(spec),
+      entriesForSlowFollowers: entriesForSlowFollowers(spec),
+      oldSnapshots: oldSnapshots(spec),
+      isSnapshotWanted: isSnapshotWanted?.() === true,
+    };
+  };
+  const log = await openLinkedLog({ line, machine, clock, nextTurn: turn, pulse, onFatal, onRemoved, onSnapshot });
   const members = new Members(options.nodeId, log);
   if (options.onRemoved !== undefined) removal.then(options.onRemoved);
   options.log.info({ index: store.index, ...log.found, term: log.leadership().term }, 'state recovered');
@@ -198,7 +276,15 @@ export class Manager {
 
   /** For people and metrics: costs no look at the objects. */
   figures(): ManagerFigures {
-    return figuresOf(this.#store, this.#members, this.#dispatcher);
+    const store = this.#store;
+    const { task: tasks, node: nodes } = store.states;
+    return {
+      log: this.#members.status(),
+      tasks,
+      nodes,
+      objects: new Map(kindNames.filter((kind) => kinds[kind].countInMetrics).map((kind) => [kind, store.count(kind)])),
+      sessions: this.#dispatcher.sessionCount,
+    };
   }
 
   /** Store time now, ms. */

@@ -7,8 +7,8 @@
 export { isStalled, TICK_MS } from './driver/raft-driver.ts';
 export type { MemberLane, MemberListener, MemberTransport } from './driver/transport.ts';
 export { replicationError } from './errors.ts';
-export { LinkedLog, openLinkedLog } from './ipc/client.ts';
-export { localLine } from './ipc/local-channel.ts';
+export { localLine } from './ipc/channels.ts';
+export { openLinkedLog } from './ipc/client.ts';
 export type { StoreLine, ToLog, ToStore } from './ipc/messages.ts';
 export { LogServer } from './ipc/server.ts';
 export type { Leadership, MemberLog, ReplicatedLog } from './replicated-log.ts';

@@ -9,7 +9,7 @@ import {
   walError,
 } from '../wal/index.ts';
 import type { MemberTransport } from './driver/transport.ts';
-import { localLine } from './ipc/local-channel.ts';
+import { localLine } from './ipc/channels.ts';
 import type { StoreLine, ToLog, ToStore } from './ipc/messages.ts';
 import { LogServer } from './ipc/server.ts';
 import { type ManagerLog, nextTurn } from './runtime.ts';

@@ -5,10 +5,10 @@ import type { NodeId } from '../../model/index.ts';
 import { startHelperThread } from '../../os/index.ts';
 import type { Peers } from '../../rpc/index.ts';
 import { walError } from '../../wal/index.ts';
+import { portLine } from '../ipc/channels.ts';
 import type { StoreLine } from '../ipc/messages.ts';
 import type { ManagerLog } from '../runtime.ts';
 import type { Credentials, FromThread, KnownPeers, ThreadStart, ToThread } from './messages.ts';
-import { portLine } from './port-channel.ts';
 import { takeRelayed } from './relay/relayed-link.ts';
 
 export interface LogThreadOptions extends Omit<ThreadStart, 'ports'> {

@@ -1,15 +1,14 @@
 import { workerData } from 'node:worker_threads';
-import { type Clock, type Instant, type Line, type Random, serializeError } from '../../base/index.ts';
+import { type Clock, type Instant, type Line, type Random, type Stopwatch, serializeError } from '../../base/index.ts';
 import { serverOptions, shownByPeer } from '../../ca/index.ts';
 import type { ClusterId, NodeId } from '../../model/index.ts';
 import { listenTls, type Peers, type ReadShown, type TlsListener } from '../../rpc/index.ts';
 import { openLog, openNodeDisk, type SealedLog, walError } from '../../wal/index.ts';
-import { peerTransport } from '../driver/peer-transport.ts';
+import { peerTransport } from '../driver/transport.ts';
+import { portLine } from '../ipc/channels.ts';
 import { LogServer } from '../ipc/server.ts';
 import { type ManagerLog, nextTurn } from '../runtime.ts';
-import { DiskPatience } from './disk-latency.ts';
 import type { Credentials, FromThread, KnownPeers, Level, ThreadStart, ToThread } from './messages.ts';
-import { portLine } from './port-channel.ts';
 import { Door } from './relay/connection-relay.ts';
 
 /** How the connections that carry the log alone are told from all others, in the handshake. */
@@ -45,6 +44,40 @@ export interface RaftThreadEnvironment {
   readonly openPeers: (options: RaftPeersOptions) => Peers;
   /** Creates a stopwatch that records WAL sync durations in the given shared memory. */
   readonly syncStopwatch: (memory: SharedArrayBuffer) => () => () => void;
+}
+
+/** A write that takes longer shows a disk that may hold up whoever waits for it, ms: half the time between two heartbeats. */
+const QUICK_MS = 50;
+
+/** For how long after it nobody waits for the disk, ms. */
+const REST_MS = 1_000;
+
+/** Whether the disk of the log has been quick lately, so that a thread with little else to do may wait for it. */
+export class DiskPatience {
+  readonly #clock: Clock;
+  readonly #time: Stopwatch;
+  #restsUntil: Instant = Number.NEGATIVE_INFINITY;
+
+  /** `time` measures each write, too. */
+  constructor(clock: Clock, time: Stopwatch) {
+    this.#clock = clock;
+    this.#time = time;
+  }
+
+  /** Of one write: a `Stopwatch`. */
+  readonly time = (): (() => void) => {
+    const begun = this.#clock.now();
+    const timed = this.#time();
+    return () => {
+      timed();
+      const now = this.#clock.now();
+      if (now - begun > QUICK_MS) this.#restsUntil = now + REST_MS;
+    };
+  };
+
+  get isQuick(): boolean {
+    return this.#clock.now() >= this.#restsUntil;
+  }
 }
 
 /**

@@ -1,4 +1,13 @@
-import type { NetworkFact, NetworkId, NodeDescription, NodeId, TaskId, TaskTemplate } from '../../../model/index.ts';
+import {
+  compareStates,
+  type NetworkFact,
+  type NetworkId,
+  type NodeDescription,
+  type NodeId,
+  type Task,
+  type TaskId,
+  type TaskTemplate,
+} from '../../../model/index.ts';
 import {
   type AssignedTask,
   type Fence,
@@ -7,7 +16,6 @@ import {
   type ManagerMessage,
 } from '../../../rpc/index.ts';
 import { templateKey, type View } from '../../../store/index.ts';
-import { assignedTask, toAssigned } from '../assignments/assigned-task.ts';
 import { type AssignmentContent, nothing } from '../assignments/chunks.ts';
 import { AssignmentQueue } from '../assignments/queue.ts';
 import { SentPayloads } from '../assignments/sent-payloads.ts';
@@ -252,4 +260,27 @@ export class Session {
       templates.push(template);
     }
   }
+}
+
+/** What a node is told of a task; `undefined` while the task is not this node's to run, or was not placed yet. */
+function assignedTask(view: View, nodeId: NodeId, taskId: TaskId): AssignedTask | undefined {
+  const task = view.get('task', taskId);
+  return task === undefined ? undefined : toAssigned(task, nodeId);
+}
+
+function toAssigned(task: Task, nodeId: NodeId): AssignedTask | undefined {
+  if (task.NodeID !== nodeId || compareStates(task.Status.State, 'assigned') < 0) return undefined;
+  // A container that was started by hand is its engine's; the node hears of it with the network.
+  if (task.Internal.Attachment !== undefined) return undefined;
+  return {
+    ID: task.ID,
+    ServiceID: task.ServiceID,
+    Slot: task.Slot,
+    NodeID: nodeId,
+    SpecVersion: task.Internal.SpecVersion,
+    DesiredState: task.DesiredState,
+    Status: task.Status,
+    ...(task.NetworksAttachments === undefined ? {} : { NetworksAttachments: task.NetworksAttachments }),
+    ...(task.GenericResources === undefined ? {} : { GenericResources: task.GenericResources }),
+  };
 }

@@ -136,7 +136,7 @@ export class StatusIntake {
     const refused = results.find((result) => result.status === 'rejected' && isRetryable(result.reason));
     if (refused?.status === 'rejected' && !this.#isStopped) {
       log.warn({ reports: tried.length, error: messageOf(refused.reason) }, 'task statuses not written');
-      await this.#rest();
+      await sleep(this.#options.clock, REFUSED_REST_MS);
       this.#dropEnded();
     }
     return tried.filter((report, at) => this.#isToRetry(results[at], report));
@@ -166,10 +166,6 @@ export class StatusIntake {
   #dropEnded(): void {
     this.#batches = this.#batches.filter(({ session }) => !session.isEnded);
     for (const session of this.#waitingOf.keys()) if (session.isEnded) this.#waitingOf.delete(session);
-  }
-
-  #rest(): Promise<void> {
-    return sleep(this.#options.clock, REFUSED_REST_MS);
   }
 }
 

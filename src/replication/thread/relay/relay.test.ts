@@ -3,9 +3,8 @@ import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { afterEach, expect, test } from 'vitest';
 import { type Line, ManualClock } from '../../../base/index.ts';
 import { type Arrival, type Link, type LinkListener, rpcError } from '../../../rpc/index.ts';
-import { Door } from './connection-relay.ts';
-import { type FromDoor, type ToDoor, UNTOLD_BYTES } from './messages.ts';
-import { takeRelayed } from './relayed-link.ts';
+import { Door, type FromDoor, type ToDoor, UNTOLD_BYTES } from './connection-relay.ts';
+import { FairInbox, MOST_PER_TURN, takeRelayed } from './relayed-link.ts';
 
 let port: MessagePort | undefined;
 afterEach(() => port?.close());
@@ -115,4 +114,21 @@ test('what waits for the network is known at the other thread, and that it has l
   near.waitingBytes = 0;
   clock.advance(1_000);
   await expect.poll(() => link.waitingBytes).toBe(0);
+});
+
+const turn = () => new Promise((resolve) => setImmediate(resolve));
+
+test('thousands of messages that come together are taken some in a turn, in their order', async () => {
+  const taken: number[] = [];
+  const inbox = new FairInbox<number>((message) => taken.push(message));
+  const all = Array.from({ length: 3 * MOST_PER_TURN }, (_, at) => at);
+  for (const message of all) inbox.put(message);
+  expect(taken).toEqual(all.slice(0, MOST_PER_TURN));
+  await turn();
+  expect(taken).toEqual(all.slice(0, 2 * MOST_PER_TURN));
+  inbox.put(all.length);
+  await turn();
+  expect(taken).toEqual(all);
+  await turn();
+  expect(taken).toEqual([...all, all.length]);
 });

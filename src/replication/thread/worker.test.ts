@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { ManualClock } from '../../base/index.ts';
-import { DiskPatience } from './disk-latency.ts';
+import { DiskPatience } from './worker.ts';
 
 test('a slow write ends the patience with the disk for a second', () => {
   const clock = new ManualClock();

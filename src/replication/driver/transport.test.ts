@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { NodeId } from '../../model/index.ts';
 import { memoryCluster } from '../../rpc/testing/cluster.ts';
 import { arrived } from '../../rpc/testing/sample-methods.ts';
-import { peerTransport } from './peer-transport.ts';
+import { peerTransport } from './transport.ts';
 
 /** Two managers and a worker; what each member hears is noted as text. */
 function members() {
