@@ -1,5 +1,6 @@
 #!/bin/sh
-# Installs what `npm run build` made, with the Node.js that it runs on, and the unit of the service. DESTDIR sets another root directory.
+# Installs the bundle from `npm run build`, the Node.js binary and the systemd unit.
+# Set DESTDIR to install under a different root directory.
 set -eu
 cd "$(dirname "$0")/.."
 root="${DESTDIR:-}"

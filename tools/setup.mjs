@@ -1,97 +1,96 @@
 #!/usr/bin/env node
-// Makes this checkout ready to run: npm packages at the versions of the lock file, and the system's packages.
-// Plain JavaScript for Node 18, without dependencies: it runs before anything is installed.
+// Prepares this checkout by installing the npm packages from the lock file and the required system packages.
+// This script runs before anything is installed, so it must work on Node.js 18 without dependencies.
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline/promises';
 
-/** For each purpose the system packages of Debian and Ubuntu, why each is there, and a file by which other systems show that they have it. */
+/**
+ * The Debian and Ubuntu packages for each purpose, as `[name, description, files]`. A package counts as installed if
+ * any of its files exists, so the check also works on other distributions.
+ */
 const packages = {
   build: [],
   start: [
     ['runc', 'runs containers', ['/usr/sbin/runc', '/usr/bin/runc']],
-    ['conmon', 'stays with each container, owns its output and exit status', ['/usr/bin/conmon']],
-    ['golang-github-containers-common', 'the default seccomp profile', ['/usr/share/containers/seccomp.json']],
-    [
-      'catatonit',
-      'the init process of containers that ask for one',
-      ['/usr/bin/catatonit', '/usr/libexec/catatonit/catatonit'],
-    ],
-    ['socat', 'connects to the input of a container', ['/usr/bin/socat']],
-    ['iproute2', 'makes network namespaces and links', ['/usr/sbin/ip', '/sbin/ip', '/usr/bin/ip']],
-    ['nftables', 'publishes and balances traffic', ['/usr/sbin/nft', '/usr/bin/nft']],
-    ['conntrack', 'ends connections to tasks that died', ['/usr/sbin/conntrack', '/usr/bin/conntrack']],
-    ['wireguard-tools', 'encrypts networks that ask for it', ['/usr/bin/wg']],
-    ['wireguard-go', 'does so where the kernel has no WireGuard', ['/usr/bin/wireguard-go']],
+    ['conmon', 'captures the output and exit status of containers', ['/usr/bin/conmon']],
+    ['golang-github-containers-common', 'provides the default seccomp profile', ['/usr/share/containers/seccomp.json']],
+    ['catatonit', 'provides the init process for --init', ['/usr/bin/catatonit', '/usr/libexec/catatonit/catatonit']],
+    ['socat', 'attaches to the standard input of containers', ['/usr/bin/socat']],
+    ['iproute2', 'creates network namespaces and interfaces', ['/usr/sbin/ip', '/sbin/ip', '/usr/bin/ip']],
+    ['nftables', 'publishes ports and load-balances traffic', ['/usr/sbin/nft', '/usr/bin/nft']],
+    ['conntrack', 'removes connections to failed tasks', ['/usr/sbin/conntrack', '/usr/bin/conntrack']],
+    ['wireguard-tools', 'configures encrypted overlay networks', ['/usr/bin/wg']],
+    ['wireguard-go', 'provides WireGuard if the kernel does not', ['/usr/bin/wireguard-go']],
   ],
   test: [
-    ['docker.io', 'a Docker Engine and the docker CLI to test with', ['/usr/sbin/dockerd', '/usr/bin/dockerd']],
-    ['busybox-static', 'content of the images that tests make', ['/bin/busybox', '/usr/bin/busybox']],
-    ['ethtool', 'tells the offloads of devices that tests compare', ['/usr/sbin/ethtool', '/sbin/ethtool']],
-    ['zstd', 'makes layers that tests unpack', ['/usr/bin/zstd']],
+    ['docker.io', 'provides the Docker Engine and CLI for tests', ['/usr/sbin/dockerd', '/usr/bin/dockerd']],
+    ['busybox-static', 'provides the contents of test images', ['/bin/busybox', '/usr/bin/busybox']],
+    ['ethtool', 'reads interface offload settings in tests', ['/usr/sbin/ethtool', '/sbin/ethtool']],
+    ['zstd', 'compresses image layers in tests', ['/usr/bin/zstd']],
   ],
   bench: [
-    ['etcd-server', 'what the managers’ log is measured against', ['/usr/bin/etcd']],
-    ['wrk', 'asks over networks that are measured', ['/usr/bin/wrk']],
-    ['iperf3', 'sends over networks that are measured', ['/usr/bin/iperf3']],
+    ['etcd-server', 'provides the baseline for the Raft benchmark', ['/usr/bin/etcd']],
+    ['wrk', 'generates HTTP load in network benchmarks', ['/usr/bin/wrk']],
+    ['iperf3', 'measures throughput in network benchmarks', ['/usr/bin/iperf3']],
   ],
 };
 
-/** What each purpose needs beside its own packages. */
-const needs = { build: [], start: [], test: ['start'], bench: ['start', 'test'] };
+/** The other purposes whose packages each purpose also requires. */
+const prerequisites = { build: [], start: [], test: ['start'], bench: ['start', 'test'] };
 
-/** Packages that begin a service of their own, which nobody here asked for. */
+/** Packages that start a system service when they are installed. Ruche does not need the service and disables it. */
 const services = { 'etcd-server': 'etcd' };
 
-/** The only npm packages whose install scripts may run; all others install as plain files. */
-const mayRunScripts = [];
+/** The npm packages that are allowed to run install scripts. */
+const installScriptAllowlist = [];
 
 const purpose = process.argv[2] === '--for' ? process.argv[3] : undefined;
 if (!Object.hasOwn(packages, purpose ?? '')) fail(`usage: setup.mjs --for ${Object.keys(packages).join('|')}`);
 installNpmPackages();
-await installSystemPackages([...needs[purpose], purpose].flatMap((each) => packages[each]));
+await installSystemPackages([...prerequisites[purpose], purpose].flatMap((name) => packages[name]));
 
 function installNpmPackages() {
   if (isInstalled()) return;
-  say('installing npm packages');
+  log('installing npm packages');
   run('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']);
-  // npm 9, which Debian 12 has, takes the link away together with the build for the other architecture.
+  // npm 9 (Debian 12) deletes the `node` link when it removes the package for the other architecture.
   if (!existsSync('node_modules/.bin/node')) run('npm', ['rebuild', '--ignore-scripts', '--loglevel=error']);
-  if (mayRunScripts.length > 0) run('npm', ['rebuild', '--ignore-scripts=false', ...mayRunScripts]);
+  if (installScriptAllowlist.length > 0) run('npm', ['rebuild', '--ignore-scripts=false', ...installScriptAllowlist]);
   if (!existsSync('node_modules/.bin/node'))
     fail(`no build of Node 24 for ${process.platform} on ${process.arch}: Ruche runs on Linux, x64 and arm64`);
 }
 
-/** Whether what npm notes of its last whole installation, by whatever command, is what the lock file asks for. */
+/** Returns whether npm's record of the last completed installation matches the lock file. */
 function isInstalled() {
-  const notes = 'node_modules/.package-lock.json';
-  if (!existsSync(notes) || !existsSync('node_modules/.bin/node')) return false;
-  const packagesOf = (file) => JSON.parse(readFileSync(file, 'utf8')).packages;
-  const installed = packagesOf(notes);
-  return Object.entries(packagesOf('package-lock.json')).every(
+  const installedLockFile = 'node_modules/.package-lock.json';
+  if (!existsSync(installedLockFile) || !existsSync('node_modules/.bin/node')) return false;
+  const readPackages = (file) => JSON.parse(readFileSync(file, 'utf8')).packages;
+  const installed = readPackages(installedLockFile);
+  return Object.entries(readPackages('package-lock.json')).every(
     ([path, { version, optional }]) =>
       path === '' || (installed[path] === undefined ? optional : installed[path].version === version),
   );
 }
 
-async function installSystemPackages(wanted) {
-  const missing = wanted.filter(([, , files]) => !files.some((file) => existsSync(file)));
+async function installSystemPackages(required) {
+  const missing = required.filter(([, , files]) => !files.some((file) => existsSync(file)));
   if (missing.length === 0) return;
   const names = missing.map(([name]) => name);
   const command = `apt-get install --no-install-recommends ${names.join(' ')}`;
-  say('these packages of the system are missing:');
-  for (const [name, why] of missing) say(`  ${name.padEnd(34)}${why}`);
-  if (!existsSync('/usr/bin/apt-get')) fail('install them with your system’s package manager, then try again');
+  log('the following system packages are missing:');
+  for (const [name, description] of missing) log(`  ${name.padEnd(34)}${description}`);
+  if (!existsSync('/usr/bin/apt-get')) fail('install them with your system's package manager, then try again');
   if (process.getuid() !== 0) {
     if (purpose === 'test' || purpose === 'bench')
-      return say(`what needs them is left out. To run all: sudo ${command}`);
+      return log(`anything that requires them will be skipped. To install them, run: sudo ${command}`);
     fail(`install them, then try again: sudo ${command}`);
   }
   if (process.stdin.isTTY && process.stdout.isTTY) {
     const terminal = createInterface({ input: process.stdin, output: process.stdout });
     const answer = await terminal.question('Install them now? [Y/n] ');
     terminal.close();
-    if (/^n/i.test(answer.trim())) fail(`left as it is. To install them: ${command}`);
+    if (/^n/i.test(answer.trim())) fail(`installation canceled. To install the packages later, run: ${command}`);
   }
   const environment = { ...process.env, DEBIAN_FRONTEND: 'noninteractive' };
   run('apt-get', ['update', '-qq'], environment);
@@ -104,15 +103,15 @@ async function installSystemPackages(wanted) {
 
 function run(command, args, env = process.env) {
   const { status, error, signal } = spawnSync(command, args, { stdio: ['ignore', 2, 2], env });
-  if (error !== undefined) fail(`${command} could not be started: ${error.message}`);
-  if (status !== 0) fail(`${command} ${args[0]} ended with ${signal ?? `status ${status}`}`);
+  if (error !== undefined) fail(`failed to start ${command}: ${error.message}`);
+  if (status !== 0) fail(`${command} ${args[0]} failed with ${signal ?? `exit status ${status}`}`);
 }
 
-function say(text) {
-  process.stderr.write(`ruche: ${text}\n`);
+function log(message) {
+  process.stderr.write(`ruche: ${message}\n`);
 }
 
-function fail(text) {
-  say(text);
+function fail(message) {
+  log(message);
   process.exit(1);
 }

@@ -1,68 +1,68 @@
-// poule always has 10 calls to slip under way, and shows on a page who answers, how fast, and what fails.
+// poule keeps 10 requests to slip in flight and serves a dashboard of throughput, latency and failures.
 import { readFileSync } from 'node:fs';
 import { createServer, get } from 'node:http';
 import { hostname } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 
 const { TARGET = 'http://slip:8080/request' } = process.env;
-const CALLS = 10;
+const CONCURRENCY = 10;
 const TIMEOUT_MS = 3_000;
-/** After a call that failed: one that nobody takes fails at once. */
-const REST_MS = 200;
+/** Delay after a failed request. A refused connection fails immediately, which would otherwise cause a busy loop. */
+const RETRY_DELAY_MS = 200;
 const TICK_MS = 250;
-/** What a page that is opened shows of the time before. */
-const KEPT_TICKS = 60_000 / TICK_MS;
-/** A page that sleeps is let go when so much waits for it; it comes again. */
-const MAX_WAITING_BYTES = 1_000_000;
+/** A dashboard receives one minute of history when it connects. */
+const HISTORY_TICKS = 60_000 / TICK_MS;
+/** A dashboard that stops reading is disconnected when this much data is buffered. The browser reconnects later. */
+const MAX_BUFFERED_BYTES = 1_000_000;
 
-/** What came since the last tick: `[who, version, ms]` of each answer, and the reasons of what failed. */
-let answers = [];
+/** Results since the last tick: `[hostname, version, latencyMs]` for each response, and the reason for each failure. */
+let responses = [];
 let failures = [];
 const ticks = [];
-const watchers = new Set();
+const subscribers = new Set();
 
-for (let call = 0; call < CALLS; call++) void keepCalling();
+for (let i = 0; i < CONCURRENCY; i++) void generateLoad();
 
-async function keepCalling() {
+async function generateLoad() {
   for (;;) {
-    const askedAt = performance.now();
+    const startedAt = performance.now();
     try {
-      const [who, version] = await ask();
-      answers.push([who, version, Math.round(performance.now() - askedAt)]);
+      const [replica, version] = await sendRequest();
+      responses.push([replica, version, Math.round(performance.now() - startedAt)]);
     } catch (error) {
       failures.push(error.code ?? error.message);
-      await delay(REST_MS);
+      await delay(RETRY_DELAY_MS);
     }
   }
 }
 
-/** Each call has a connection of its own, which may lead to another slip. */
-function ask() {
+/** Opens a new connection for each request, so that requests are load-balanced across the replicas. */
+function sendRequest() {
   return new Promise((resolve, reject) => {
-    const call = get(TARGET, { agent: false, signal: AbortSignal.timeout(TIMEOUT_MS) }, (answer) => {
-      const [, version, who] = /^slip\/(\S+) \((.+)\)$/.exec(answer.headers.server ?? '') ?? [];
-      answer.on('error', reject).on('end', () => {
-        if (answer.statusCode === 200) resolve([who ?? 'somebody', version ?? '']);
-        else reject(new Error(`status ${answer.statusCode}`));
+    const request = get(TARGET, { agent: false, signal: AbortSignal.timeout(TIMEOUT_MS) }, (response) => {
+      const [, version, replica] = /^slip\/(\S+) \((.+)\)$/.exec(response.headers.server ?? '') ?? [];
+      response.on('error', reject).on('end', () => {
+        if (response.statusCode === 200) resolve([replica ?? 'unknown', version ?? '']);
+        else reject(new Error(`status ${response.statusCode}`));
       });
-      answer.resume();
+      response.resume();
     });
-    call.on('error', reject);
+    request.on('error', reject);
   });
 }
 
 setInterval(() => {
-  const tick = { answers, failures };
-  answers = [];
+  const tick = { answers: responses, failures };
+  responses = [];
   failures = [];
   ticks.push(tick);
-  if (ticks.length > KEPT_TICKS) ticks.shift();
-  for (const watcher of watchers) send(watcher, [tick]);
+  if (ticks.length > HISTORY_TICKS) ticks.shift();
+  for (const subscriber of subscribers) send(subscriber, [tick]);
 }, TICK_MS);
 
-function send(watcher, news) {
-  watcher.write(`data: ${JSON.stringify(news)}\n\n`);
-  if (watcher.writableLength > MAX_WAITING_BYTES) watcher.destroy();
+function send(subscriber, batch) {
+  subscriber.write(`data: ${JSON.stringify(batch)}\n\n`);
+  if (subscriber.writableLength > MAX_BUFFERED_BYTES) subscriber.destroy();
 }
 
 const page = readFileSync(new URL('page.html', import.meta.url), 'utf8').replace('HOSTNAME', hostname());
@@ -72,10 +72,10 @@ createServer(({ url }, response) => {
   else if (url === '/ticks') {
     response.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-store' });
     send(response, ticks);
-    watchers.add(response);
-    response.on('close', () => watchers.delete(response));
+    subscribers.add(response);
+    response.on('close', () => subscribers.delete(response));
   } else response.writeHead(404).end();
 }).listen(8080);
 
-// Pages come again by themselves, and find another poule.
+// Dashboards reconnect automatically, so poule does not need a graceful shutdown.
 process.on('SIGTERM', () => process.exit(128 + 15));

@@ -1,35 +1,36 @@
-// slip answers who it is. It takes 100 ms for each request and does one after the other: more of them answer more.
+// slip is an HTTP server that responds with its hostname. It handles one request at a time and takes 100 ms for each,
+// so the throughput of the service is proportional to its number of replicas.
 import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { hostname } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 
 const { VERSION = 'v0.0.1' } = process.env;
-/** These have a mistake, so that one sees what becomes of a roll-out. */
+/** These versions fail their health check on purpose, to demonstrate a failed rolling update. */
 const isBroken = ['v0.0.3', 'v3.0.0'].includes(VERSION);
 const WORK_MS = 100;
-/** Who is told to end goes on until nobody has asked for this long: some may not know yet. */
-const QUIET_MS = 500;
+/** After SIGTERM, slip serves until it has been idle for this long, because a load balancer may still route to it. */
+const IDLE_MS = 500;
 
-let turn = Promise.resolve();
-let underWay = 0;
-let lastAskedAt = 0;
-let isEnding = false;
+let queue = Promise.resolve();
+let inFlight = 0;
+let lastRequestAt = 0;
+let isShuttingDown = false;
 
 createServer(async ({ url }, response) => {
   if (url === '/health') {
     response.writeHead(isBroken ? 500 : 200).end();
     return;
   }
-  lastAskedAt = performance.now();
-  underWay++;
-  response.on('close', () => underWay--);
-  turn = turn.then(() => delay(WORK_MS));
-  await turn;
-  if (isEnding) response.setHeader('connection', 'close');
+  lastRequestAt = performance.now();
+  inFlight++;
+  response.on('close', () => inFlight--);
+  queue = queue.then(() => delay(WORK_MS));
+  await queue;
+  if (isShuttingDown) response.setHeader('connection', 'close');
   response.setHeader('server', `slip/${VERSION} (${hostname()})`);
   response.end(VERSION === 'v4.0.0' ? await greeting() : `${hostname()}\n`);
-}).listen(8080, () => console.log(`slip ${VERSION} listens as ${hostname()}`));
+}).listen(8080, () => console.log(`slip ${VERSION} is listening on ${hostname()}`));
 
 async function greeting() {
   const secret = await readFile('/run/secrets/bdx', 'utf8').catch(() => 'UNKNOWN !');
@@ -37,8 +38,8 @@ async function greeting() {
 }
 
 process.on('SIGTERM', async () => {
-  isEnding = true;
-  lastAskedAt = performance.now();
-  while (underWay > 0 || performance.now() - lastAskedAt < QUIET_MS) await delay(QUIET_MS / 10);
+  isShuttingDown = true;
+  lastRequestAt = performance.now();
+  while (inFlight > 0 || performance.now() - lastRequestAt < IDLE_MS) await delay(IDLE_MS / 10);
   process.exit(128 + 15);
 });

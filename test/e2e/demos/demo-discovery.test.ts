@@ -19,7 +19,9 @@ beforeAll(async () => {
   await writeFile(join(tools, 'ruche'), program, { mode: 0o755 });
   await labOk(['up', ...size]);
   lab = await findLab(name);
-  expect(await follow('Images')).toBe('Loaded image: ippontrain/slip:v0.0.1\nLoaded image: ippontrain/poule:v0.0.1');
+  expect(await follow('Build the images')).toBe(
+    'Loaded image: ippontrain/slip:v0.0.1\nLoaded image: ippontrain/poule:v0.0.1',
+  );
 });
 afterAll(async () => {
   await labOk(['down', '--lab', name]);
@@ -64,7 +66,7 @@ const untilAnswering = (count: number) =>
   });
 
 test('services of packed images find each other, and the page is on every host', async () => {
-  await follow('They find each other');
+  await follow('Deploy the services');
   await untilAnswering(1);
   for (const { name: host } of lab.hosts) expect(names(await seen(host)).size).toBe(1);
 });
@@ -77,7 +79,7 @@ test('three replicas serve about three times as many requests as one', async () 
     const { length } = answersIn(ticks);
     return names(ticks).size === 1 && length >= 16 && length <= 20 && length;
   });
-  await follow('More of them answer more');
+  await follow('Scale the service');
   await untilAnswering(3);
   await until('the throughput has tripled, with a fair share for each replica', async () => {
     const responses = answersIn(await seen());
@@ -89,7 +91,7 @@ test('three replicas serve about three times as many requests as one', async () 
 
 test('one that dies is replaced', async () => {
   const before = names(await untilAnswering(3));
-  await follow('One dies');
+  await follow('Kill a replica');
   await until('three answer, one of them new', async () => {
     const now = names(await seen());
     return now.size === 3 && [...now].some((who) => !before.has(who));
@@ -103,7 +105,7 @@ test('npm start brings the images of the other versions, and leaves services alo
 });
 
 test('the swarm goes back from a version that is ill', async () => {
-  await follow('A new version');
+  await follow('Roll back a failed update');
   const tasks = await labOk(['exec', '--lab', name, 'node1', 'docker', 'service', 'ps', '--no-trunc', 'slip']);
   expect(tasks).toContain('task: non-zero exit (143): dockerexec: unhealthy container');
   expect(new Set(answersIn(await seen()).map(([, version]) => version))).toEqual(new Set(['v0.0.1']));
