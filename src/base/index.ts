@@ -1,5 +1,5 @@
 /**
- * What every room may use: time, chance, errors. Imports nothing, does no I/O.
+ * Primitives for every package: clocks, randomness, errors and async helpers. It imports nothing and performs no I/O.
  */
 export { Backoff, type BackoffPolicy, backoffDelay } from './async/backoff.ts';
 export { Semaphore } from './async/semaphore.ts';

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
-import { messageOf, type RucheError } from '../base/index.ts';
+import { messageOf, type RucheError, Semaphore } from '../base/index.ts';
 import type { NetworkFact, NodeId, TaskId } from '../model/index.ts';
 import { osError, replaceFile } from '../os/index.ts';
 import { networkError } from './errors.ts';
@@ -19,7 +19,7 @@ export class NodeBridges {
   #leases: BridgeLeases;
   #refusals: ReadonlyMap<TaskId, RucheError> = new Map();
   #written: string;
-  #writing: Promise<void> = Promise.resolve();
+  readonly #mutex = new Semaphore(1);
 
   private constructor(path: string, surroundings: Surroundings, leases: BridgeLeases) {
     this.#path = path;
@@ -64,9 +64,7 @@ export class NodeBridges {
 
   /** Resolves when all that was given out, or taken back, is. */
   async durable(): Promise<void> {
-    const write = () => this.#write();
-    this.#writing = this.#writing.then(write, write);
-    await this.#writing;
+    await this.#mutex.run(() => this.#write());
   }
 
   async #write(): Promise<void> {

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { type Cancel, type Clock, messageOf } from '../../base/index.ts';
+import { Backoff, type Cancel, type Clock, messageOf, Semaphore, sleep } from '../../base/index.ts';
 import type { NetworkFact, NodeId } from '../../model/index.ts';
 import { findHelperProcesses, helperProgram, killNow, releaseHelper, waitUntilReady } from '../../os/index.ts';
 import { networkError } from '../errors.ts';
@@ -10,8 +10,8 @@ import { startNetd } from './protocol.ts';
 
 /** Between two starts, ms: one that crashes again and again must not take a processor. */
 const PAUSE_MS = 1_000;
-/** What fails is tried again after that pause, and after twice as long each time up to this, ms. */
-const LONGEST_RETRY_MS = 30_000;
+/** The backoff after a failed attempt to start or configure netd. */
+const RETRY_BACKOFF = { initialMs: PAUSE_MS, maxMs: 30_000 };
 /** The kernel reports only the exit of a child, so other processes are polled at this interval. */
 const EXIT_POLL_MS = 10;
 const MAX_EXIT_POLLS = 500;
@@ -52,10 +52,9 @@ export class NodeKeeper {
   /** Over which the keeper was told that its address is there. */
   #holding: KeeperLink | undefined;
   #startedAt = Number.NEGATIVE_INFINITY;
-  #failures = 0;
+  readonly #backoff = new Backoff(RETRY_BACKOFF);
   #cancelRetry: Cancel | undefined;
-  /** One thing after the other. */
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #mutex = new Semaphore(1);
 
   constructor(options: NodeKeeperOptions) {
     this.#options = options;
@@ -73,11 +72,11 @@ export class NodeKeeper {
   async keep(wanted: Wanted): Promise<void> {
     this.#wanted = wanted;
     try {
-      await this.#inTurn(() => this.#keep());
-      this.#failures = 0;
+      await this.#mutex.run(() => this.#keep());
+      this.#backoff.reset();
     } catch (error) {
       this.#cancelRetry?.();
-      const restMs = Math.min(LONGEST_RETRY_MS, PAUSE_MS * 2 ** this.#failures++);
+      const restMs = this.#backoff.next();
       if (this.#wanted !== undefined) this.#cancelRetry = this.#options.clock.after(restMs, () => this.#keepAgain());
       throw error;
     }
@@ -86,13 +85,13 @@ export class NodeKeeper {
   /** As `keep`, but for names only what is known of them: their address may not be there yet. Gives the ports that programs have. */
   keepPorts(wanted: Wanted): Promise<readonly string[]> {
     this.#wanted = wanted;
-    return this.#inTurn(async () => (await this.#tell())?.taken ?? []);
+    return this.#mutex.run(async () => (await this.#tell())?.taken ?? []);
   }
 
   /** Ends it: the node has no networks any more. */
   end(): Promise<void> {
     this.close();
-    return this.#inTurn(async () => {
+    return this.#mutex.run(async () => {
       const { clock, path } = this.#options;
       await killNetd(path, clock);
       await rm(path, { force: true });
@@ -106,12 +105,6 @@ export class NodeKeeper {
     const link = this.#link;
     this.#link = undefined;
     link?.close();
-  }
-
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const done = this.#last.then(work, work);
-    this.#last = done;
-    return done;
   }
 
   async #keep(): Promise<void> {
@@ -164,7 +157,7 @@ export class NodeKeeper {
   async #start(): Promise<KeeperLink> {
     const { clock, path } = this.#options;
     const restMs = this.#startedAt + PAUSE_MS - clock.now();
-    if (restMs > 0) await new Promise<void>((resolve) => clock.after(restMs, resolve));
+    if (restMs > 0) await sleep(clock, restMs);
     this.#startedAt = clock.now();
     await killNetd(path, clock);
     const child = startNetd(this.#program, path);
@@ -211,6 +204,6 @@ async function killNetd(path: string, clock: Clock): Promise<void> {
     if (pids[0] === undefined) return;
     if (polls === MAX_EXIT_POLLS) throw networkError('network-keeper-stays', { pid: pids[0] });
     for (const pid of pids) killNow(pid);
-    await new Promise<void>((resolve) => clock.after(EXIT_POLL_MS, resolve));
+    await sleep(clock, EXIT_POLL_MS);
   }
 }

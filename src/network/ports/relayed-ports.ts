@@ -1,4 +1,4 @@
-import { type Cancel, type Clock, messageOf } from '../../base/index.ts';
+import { type Cancel, type Clock, messageOf, sleep } from '../../base/index.ts';
 import type { NetworkFact, NodeId } from '../../model/index.ts';
 import type { NodeKeeper } from '../netd/supervisor.ts';
 import { relayOf } from './backends.ts';
@@ -92,7 +92,7 @@ export class RelayedPorts {
       } catch (error) {
         log.warn({ error: messageOf(error) }, 'published ports not passed on');
       }
-      await new Promise<void>((resolve) => clock.after(RETRY_MS, resolve));
+      await sleep(clock, RETRY_MS);
     }
   }
 

@@ -1,4 +1,4 @@
-import { type Cancel, type Clock, type Instant, messageOf } from '../../base/index.ts';
+import { type Cancel, type Clock, type Instant, messageOf, withTimeout } from '../../base/index.ts';
 import { type AskManager, epochAfter, type Manager, startManager } from '../../manager/index.ts';
 import type { ClusterInternal, Node, NodeId } from '../../model/index.ts';
 import { LogThread, type ManagerLog, PeerNews } from '../../replication/index.ts';
@@ -299,10 +299,8 @@ export function newestState(readBarrier: () => Promise<void>, clock: Clock): () 
   let running: Promise<void> | undefined;
   let next: Promise<void> | undefined;
   const read = (): Promise<void> => {
-    const late = Promise.withResolvers<void>();
-    const cancel = clock.after(PATIENCE_MS, () => late.resolve());
-    running = Promise.race([Promise.allSettled([readBarrier()]), late.promise]).then(() => {
-      cancel();
+    const barrier = withTimeout(clock, { timeoutMs: PATIENCE_MS, what: 'the read barrier' }, () => readBarrier());
+    running = Promise.allSettled([barrier]).then(() => {
       running = undefined;
     });
     return running;
