@@ -80,7 +80,7 @@ async function installSystemPackages(required) {
   const command = `apt-get install --no-install-recommends ${names.join(' ')}`;
   log('the following system packages are missing:');
   for (const [name, description] of missing) log(`  ${name.padEnd(34)}${description}`);
-  if (!existsSync('/usr/bin/apt-get')) fail('install them with your system's package manager, then try again');
+  if (!existsSync('/usr/bin/apt-get')) fail('install them with the system package manager, then try again');
   if (process.getuid() !== 0) {
     if (purpose === 'test' || purpose === 'bench')
       return log(`anything that requires them will be skipped. To install them, run: sudo ${command}`);
