@@ -4,8 +4,8 @@ import { assert } from '../base/index.ts';
 import type { ServiceId, ServiceSpec } from '../model/index.ts';
 import { isDirty } from './index.ts';
 import { LARGE_SERVICE } from './tasks/index.ts';
+import { anyPlan, anyTrouble, befall, recover, type Trouble } from './testing/faults.ts';
 import { globalWeb, toImageWith, toReplicas, web } from './testing/specs.ts';
-import { anyPlan, anyTrouble, befall, recover, type Trouble } from './testing/trouble.ts';
 import { World } from './testing/world.ts';
 
 type Deed =

@@ -3,8 +3,8 @@ import { test } from 'vitest';
 import { assert } from '../../base/index.ts';
 import { isTerminal, type Service, type ServiceId, type ServiceSpec } from '../../model/index.ts';
 import { isOfRun, placeOf, slotKey } from '../tasks/index.ts';
+import { anyPlan, anyTrouble, befall, recover, type Trouble } from '../testing/faults.ts';
 import { globalJob, job, seconds } from '../testing/specs.ts';
-import { anyPlan, anyTrouble, befall, recover, type Trouble } from '../testing/trouble.ts';
 import { World } from '../testing/world.ts';
 
 type Deed =

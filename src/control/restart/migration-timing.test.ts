@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { assert } from '../../base/index.ts';
-import { handedOver, later, only, scene } from '../testing/drain-scene.ts';
+import { handedOver, later, only, scene } from '../testing/drain-scenario.ts';
 import { toImageWith, web } from '../testing/specs.ts';
 
 // Found by the simulator, seed 77.

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Node, ServiceSpec } from '../../model/index.ts';
-import { handedOver, later, only, scene } from '../testing/drain-scene.ts';
+import { handedOver, later, only, scene } from '../testing/drain-scenario.ts';
 import { toImage, toImageWith, toReplicas, web } from '../testing/specs.ts';
 import { World } from '../testing/world.ts';
 

@@ -117,3 +117,17 @@ test('tasks that are committed are placed by one transaction; one that is writte
   assert(placed !== undefined, 'it is there');
   expect(staged.add(replaceTask(placed, desire(placed, 'shutdown')))).toBeUndefined();
 });
+
+test('index queries reflect staged writes and leave the store unchanged', () => {
+  const { staged, service, world } = fixture();
+  const EndpointSpec = { Ports: [{ PublishedPort: 8080, TargetPort: 80 }] };
+  const object = { ...service, Spec: { ...service.Spec, Name: 'renamed', EndpointSpec } };
+  staged.add({ preconditions: [], changes: [{ kind: 'put', table: 'service', object, newVersion: true }] });
+  expect(staged.byName('service', service.Spec.Name ?? '')).toEqual([]);
+  expect(staged.byName('service', 'RENAMED')).toEqual([object]);
+  expect([...staged.find('service', 'port', 'tcp/8080')]).toEqual([object]);
+  expect([...world.view.find('service', 'port', 'tcp/8080')]).toEqual([]);
+
+  staged.add({ preconditions: [], changes: [{ kind: 'remove', table: 'service', id: service.ID }] });
+  expect([...staged.find('service', 'port', 'tcp/8080')]).toEqual([]);
+});

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { NodeId, ServiceSpec, Task } from '../../model/index.ts';
-import { only } from '../testing/drain-scene.ts';
+import { only } from '../testing/drain-scenario.ts';
 import { settledWorld } from '../testing/settled.ts';
 import { globalWeb, seconds, toImage, toImageWith, toReplicas, web } from '../testing/specs.ts';
 import { World } from '../testing/world.ts';

@@ -13,14 +13,17 @@ import { NO_SERVICE, type Task, type TaskAttachment } from './task.ts';
 /** Tasks are also indexed by service, slot and node. Those indexes are hot paths and have their own structure, the store's `TaskIndex`. */
 export const taskKind: Kind<Task, 'startAfter'> = {
   indexes: { startAfter: (task) => task.Internal.StartAfter },
-  requiredFields: Type.Union([
-    Type.Object({ ServiceID: Type.String({ minLength: 1 }), Slot: Type.Number() }),
-    Type.Object({
-      ServiceID: Type.Literal(NO_SERVICE),
-      Slot: Type.Number(),
-      Internal: Type.Object({ Attachment: Type.Object({}) }),
-    }),
-  ]),
+  requiredFields: Type.Union(
+    [
+      Type.Object({ ServiceID: Type.String({ minLength: 1 }), Slot: Type.Number() }),
+      Type.Object({
+        ServiceID: Type.Literal(NO_SERVICE),
+        Slot: Type.Number(),
+        Internal: Type.Object({ Attachment: Type.Object({}) }),
+      }),
+    ],
+    { description: 'in a slot of a service, or a network attachment' },
+  ),
   present: (task, apiMinor, { template, networkOf }) => {
     const NetworksAttachments = task.NetworksAttachments?.map(({ Network, Addresses }) => ({
       Network: attachedNetwork(Network, networkOf?.(Network)),

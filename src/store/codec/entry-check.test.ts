@@ -25,25 +25,13 @@ const internal = { Internal: { Revision: 0 } };
 
 test.each([
   [[], [undefined], 'unknown change kind undefined'],
-  [[], [{ kind: 'put', table: 'pod', object: { ID: 'a', ...internal } }], 'put change: /table must'],
-  [[], [{ kind: 'put', table: 'template', object: { ID: 'a', ...internal } }], 'put change: /table must'],
+  [[], [{ kind: 'put', table: 'pod', object: { ID: 'a', ...internal } }], 'put change.table must'],
+  [[], [{ kind: 'put', table: 'template', object: { ID: 'a', ...internal } }], 'put change.table must'],
   [[], [{ kind: 'alter', table: 'node', object: { ID: 'a', ...internal } }], 'unknown change kind alter'],
-  [[], [{ kind: 'put', table: 'node', object: internal }], '/object must have required properties ID'],
-  [
-    [],
-    [{ kind: 'put', table: 'node', object: { ID: 'a', Spec: {} } }],
-    '/object must have required properties Internal',
-  ],
-  [
-    [],
-    [{ kind: 'put', table: 'secret', object: { ID: 'a', Spec: null, ...internal } }],
-    'secret a: /Spec must be object',
-  ],
-  [
-    [],
-    [{ kind: 'put', table: 'service', object: { ID: 'a', ...internal } }],
-    'service a: it must have required properties Spec',
-  ],
+  [[], [{ kind: 'put', table: 'node', object: internal }], 'object.ID is missing'],
+  [[], [{ kind: 'put', table: 'node', object: { ID: 'a', Spec: {} } }], 'object.Internal is missing'],
+  [[], [{ kind: 'put', table: 'secret', object: { ID: 'a', Spec: null, ...internal } }], 'secret a.Spec must be'],
+  [[], [{ kind: 'put', table: 'service', object: { ID: 'a', ...internal } }], 'service a.Spec is missing'],
   [
     [],
     [{ kind: 'put', table: 'node', object: { ID: 'a', Spec: {}, Description: { Hostname: 5 }, ...internal } }],
@@ -57,20 +45,20 @@ test.each([
   [
     [],
     [{ kind: 'put', table: 'task', object: { ID: 'a', ServiceID: 's', ...internal } }],
-    'task a: it must have required properties Slot',
+    'task a must be in a slot of a service',
   ],
-  [[], [{ kind: 'remove', table: 'task', id: '' }], 'remove change: /id must'],
-  [[], [{ kind: 'assign', table: 'node', message: '', at: 0, places: [] }], 'assign change: /table must'],
-  [[], [{ kind: 'assign', table: 'task', at: 0, places: [] }], 'required properties message'],
-  [[], [{ kind: 'assign', table: 'task', message: '', at: 0 }], 'required properties places'],
+  [[], [{ kind: 'remove', table: 'task', id: '' }], 'remove change.id must'],
+  [[], [{ kind: 'assign', table: 'node', message: '', at: 0, places: [] }], 'assign change.table must'],
+  [[], [{ kind: 'assign', table: 'task', at: 0, places: [] }], 'message is missing'],
+  [[], [{ kind: 'assign', table: 'task', message: '', at: 0 }], 'places is missing'],
   [
     [],
     [{ kind: 'assign', table: 'task', message: '', at: 0, places: [{ taskId: 'a', revision: 1 }] }],
-    '/places/0 must have required properties nodeId',
+    'places[0].nodeId is missing',
   ],
   [[{ kind: 'hopes', table: 'task', id: 'a' }], [], 'unknown precondition kind hopes'],
-  [[{ kind: 'exists', table: 'pod', id: 'a' }], [], 'exists precondition: /table must'],
-  [[{ kind: 'nameFree', table: 'service' }], [], 'required properties name'],
+  [[{ kind: 'exists', table: 'pod', id: 'a' }], [], 'exists precondition.table must'],
+  [[{ kind: 'nameFree', table: 'service' }], [], 'name is missing'],
 ])('rejects preconditions %j with changes %j: %s', (preconditions, changes, problem) => {
   expect(() => checkEntry(entryOf(preconditions, changes))).toThrow(problem);
 });

@@ -1,7 +1,6 @@
 import { type TSchema, Type } from 'typebox';
-import { Compile, type Validator } from 'typebox/compile';
 import type { RucheError } from '../../base/index.ts';
-import { kindNames, kinds, nameOf } from '../../model/index.ts';
+import { findViolation, kindNames, kinds, nameOf } from '../../model/index.ts';
 import { type Change, type Entry, type Precondition, usedTables } from '../change.ts';
 import { storeError } from '../errors.ts';
 
@@ -11,7 +10,7 @@ const writableTables = kindNames.filter((table) => table !== 'template');
 const writableTable = Type.Enum(writableTables);
 const byId = Type.Object({ table: anyTable, id: Type.String() });
 
-const preconditionValidators = compileAll({
+const preconditionSchemas = byKind({
   revision: byId,
   version: byId,
   exists: byId,
@@ -21,7 +20,7 @@ const preconditionValidators = compileAll({
   unused: Type.Object({ table: Type.Enum([...usedTables]), id: Type.String() }),
 } satisfies Record<Precondition['kind'], TSchema>);
 
-const changeValidators = compileAll({
+const changeSchemas = byKind({
   put: Type.Object({ table: writableTable, object: Type.Object({ ID: id, Internal: Type.Object({}) }) }),
   remove: Type.Object({ table: writableTable, id }),
   assign: Type.Object({
@@ -33,9 +32,7 @@ const changeValidators = compileAll({
 } satisfies Record<Change['kind'], TSchema>);
 
 const withSpec = Type.Object({ Spec: Type.Object({}) });
-const objectValidators = compileAll(
-  Object.fromEntries(writableTables.map((table) => [table, kinds[table].requiredFields ?? withSpec])),
-);
+const objectSchemas = new Map(writableTables.map((table) => [table, kinds[table].requiredFields ?? withSpec]));
 
 /**
  * Checks that a decoded entry has the fields that `Store.apply` reads. An entry that threw while being applied would throw again at
@@ -47,28 +44,27 @@ export function checkEntry(entry: Entry): void {
   for (const { preconditions, changes } of entry.transactions) {
     // The entry is not validated yet, so an element may be null or undefined despite its type.
     for (const precondition of preconditions)
-      check(preconditionValidators, precondition?.kind, precondition, 'precondition');
+      check(preconditionSchemas, precondition?.kind, precondition, 'precondition');
     for (const change of changes) {
-      check(changeValidators, change?.kind, change, 'change');
+      check(changeSchemas, change?.kind, change, 'change');
       if (change.kind !== 'put') continue;
       const { table, object } = change;
-      check(objectValidators, table, object, object.ID);
+      check(objectSchemas, table, object, object.ID);
       if (typeof nameOf(table, object) !== 'string')
         throw inapplicable(`${table} ${object.ID}: the name must be a string`);
     }
   }
 }
 
-function check(validators: ReadonlyMap<string, Validator>, kind: string, value: unknown, subject: string): void {
-  const validator = validators.get(kind);
-  if (validator === undefined) throw inapplicable(`unknown ${subject} kind ${kind}`);
-  if (validator.Check(value)) return;
-  const [error] = validator.Errors(value);
-  throw inapplicable(`${kind} ${subject}: ${error?.instancePath || 'it'} ${error?.message}`);
+function check(schemas: ReadonlyMap<string, TSchema>, kind: string, value: unknown, subject: string): void {
+  const schema = schemas.get(kind);
+  if (schema === undefined) throw inapplicable(`unknown ${subject} kind ${kind}`);
+  const violation = findViolation(schema, value);
+  if (violation !== undefined) throw inapplicable(`${kind} ${subject}${violation.at} ${violation.problem}`);
 }
 
-function compileAll(schemas: Readonly<Record<string, TSchema>>): ReadonlyMap<string, Validator> {
-  return new Map(Object.entries(schemas).map(([name, schema]) => [name, Compile(schema)]));
+function byKind(schemas: Readonly<Record<string, TSchema>>): ReadonlyMap<string, TSchema> {
+  return new Map(Object.entries(schemas));
 }
 
 function inapplicable(problem: string): RucheError {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { only, type Scene, scene } from '../../../src/control/testing/drain-scene.ts';
+import { only, type Scene, scene } from '../../../src/control/testing/drain-scenario.ts';
 import { toImageWith, web } from '../../../src/control/testing/specs.ts';
 import type { Transaction } from '../../../src/store/index.ts';
 import type { World } from '../world/world.ts';
