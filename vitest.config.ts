@@ -27,7 +27,7 @@ export default defineConfig({
         test: {
           ...shared,
           name: 'unit',
-          include: ['{src,bench,tools}/**/*.test.ts', 'test/{tidy,conformance,golden}/**/*.test.ts'],
+          include: ['{src,bench,tools}/**/*.test.ts', 'test/{tidy,support,conformance,golden}/**/*.test.ts'],
         },
       },
       { test: { ...shared, name: 'simulator', include: [simulator] } },

@@ -2,11 +2,13 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import { type Agent, createAgent, fileStateStorage, MemoryTaskFiles } from '../../src/agent/index.ts';
-import { type Clock, SeededRandom } from '../../src/base/index.ts';
-import { SimulatedEngine } from '../../src/engine/simulated/index.ts';
+import { type Agent, createAgent, fileStateStorage } from '../../src/agent/index.ts';
+import type { Clock } from '../../src/base/index.ts';
 import type { DesiredState, NodeId, ServiceId, TaskId, TaskState, TaskTemplate } from '../../src/model/index.ts';
 import { type AssignedTask, type Assignments, type ManagerConnection, memoryTransport } from '../../src/rpc/index.ts';
+import { MemoryTaskFiles } from '../../test/support/agent/memory-task-files.ts';
+import { SeededRandom } from '../../test/support/base/seeded-random.ts';
+import { SimulatedEngine } from '../../test/support/engine/simulated/index.ts';
 import type { Bench, BenchOptions } from '../runner/bench.ts';
 import { type Result, summarise } from '../runner/statistics.ts';
 

@@ -1,7 +1,8 @@
-import { assert, SeededRandom } from '../../src/base/index.ts';
+import { assert } from '../../src/base/index.ts';
 import { createLoops, type Loop } from '../../src/control/index.ts';
 import { desiredReplicas, type NodeId, type Task } from '../../src/model/index.ts';
 import type { Change, Commit } from '../../src/store/index.ts';
+import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import type { Bench } from '../runner/bench.ts';
 import { collectGarbage } from '../runner/garbage.ts';
 import { summarise } from '../runner/statistics.ts';

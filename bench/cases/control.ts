@@ -1,7 +1,7 @@
 import { assert } from '../../src/base/index.ts';
-import { web } from '../../src/control/testing/specs.ts';
-import { World } from '../../src/control/testing/world.ts';
 import type { Node, Service, Task } from '../../src/model/index.ts';
+import { web } from '../../test/support/control/specs.ts';
+import { World } from '../../test/support/control/world.ts';
 import type { Bench, BenchOptions } from '../runner/bench.ts';
 import { type Result, summarise } from '../runner/statistics.ts';
 

@@ -1,5 +1,5 @@
-import { SeededRandom } from '../../src/base/index.ts';
 import { type Message, Raft, soleMember } from '../../src/raft/index.ts';
+import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import type { Bench, BenchOptions } from '../runner/bench.ts';
 import { type Result, summarise } from '../runner/statistics.ts';
 

@@ -1,9 +1,10 @@
-import { assert, SeededRandom } from '../../src/base/index.ts';
+import { assert } from '../../src/base/index.ts';
 import { createLoops } from '../../src/control/index.ts';
 import { pipeline } from '../../src/control/runtime/pipeline.ts';
 import { scheduleLoop } from '../../src/control/scheduler/index.ts';
 import type { ServiceSpec } from '../../src/model/index.ts';
 import type { Transaction } from '../../src/store/index.ts';
+import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import type { Bench } from '../runner/bench.ts';
 import { collectGarbage } from '../runner/garbage.ts';
 import { type Result, summarise } from '../runner/statistics.ts';

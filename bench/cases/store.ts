@@ -2,13 +2,14 @@ import { randomBytes } from 'node:crypto';
 import { mkdtemp, open, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { assert, type Clock, SeededRandom } from '../../src/base/index.ts';
+import { assert, type Clock } from '../../src/base/index.ts';
 import { bootstrap, type Manager, startManager } from '../../src/manager/index.ts';
 import { type ClusterId, type NodeId, newId, type Task } from '../../src/model/index.ts';
-import { lineToLog, MemoryLog, MemoryWal, type TestLogOptions } from '../../src/replication/testing.ts';
 import { type Change, decodeEntry, encodeEntry, Store, snapshotSlices } from '../../src/store/index.ts';
-import { clusterObject, nodeObject, put, serviceObject, taskObject } from '../../src/store/testing.ts';
 import { DATA_KEY_BYTES, openLog, openNodeDisk } from '../../src/wal/index.ts';
+import { SeededRandom } from '../../test/support/base/seeded-random.ts';
+import { lineToLog, MemoryLog, MemoryWal, type TestLogOptions } from '../../test/support/replication/fixtures.ts';
+import { clusterObject, nodeObject, put, serviceObject, taskObject } from '../../test/support/store/fixtures.ts';
 import { alternate, type Bench, timed } from '../runner/bench.ts';
 import { type Result, summarise } from '../runner/statistics.ts';
 

@@ -4,7 +4,7 @@ import { systemClock } from '../../src/daemon/system.ts';
 import type { NetworkFact, NetworkId, NodeId, ServiceId, TaskId } from '../../src/model/index.ts';
 import { Resolver } from '../../src/network/dns/resolver.ts';
 import { NameServer } from '../../src/network/dns/server.ts';
-import { unusedPort } from '../../src/network/ports/testing.ts';
+import { unusedPort } from '../../test/support/network/ports.ts';
 
 const SERVICES = 1_000;
 const TASKS = 10;

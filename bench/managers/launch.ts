@@ -1,8 +1,8 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { join } from 'node:path';
-import { clusterWithRoot, member } from '../../src/ca/testing.ts';
 import type { Cluster } from '../../src/model/index.ts';
 import type { RemoteManager } from '../../src/rpc/index.ts';
+import { clusterWithRoot, member } from '../../test/support/ca/fixtures.ts';
 import type { ManagerStart } from './manager.ts';
 import { freePorts } from './ports.ts';
 

@@ -1,6 +1,5 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Member } from '../../src/ca/testing.ts';
 import { createLog } from '../../src/daemon/log.ts';
 import { SyncWatch } from '../../src/daemon/metrics/sync-watch.ts';
 import { systemClock, systemRandom, wallClock } from '../../src/daemon/system.ts';
@@ -12,6 +11,7 @@ import { LogThread } from '../../src/replication/index.ts';
 import type { Peers } from '../../src/rpc/index.ts';
 import type { Transaction } from '../../src/store/index.ts';
 import { DATA_KEY_BYTES } from '../../src/wal/index.ts';
+import type { Member } from '../../test/support/ca/fixtures.ts';
 
 /** What the process of a manager is told first. */
 export interface ManagerStart {

@@ -2,9 +2,9 @@ import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { connect, createServer, type TLSSocket } from 'node:tls';
 import { clientOptions, serverOptions, shownByPeer } from '../../src/ca/index.ts';
-import { clusterWithRoot, type Member, member } from '../../src/ca/testing.ts';
 import { systemClock, systemRandom } from '../../src/daemon/system.ts';
 import { type CallMethod, listenTls, opaque, Peers, type StreamMethod, tlsNetwork } from '../../src/rpc/index.ts';
+import { clusterWithRoot, type Member, member } from '../../test/support/ca/fixtures.ts';
 
 const clock = systemClock();
 

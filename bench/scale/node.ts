@@ -6,10 +6,10 @@ import { parseConfiguration } from '../../src/daemon/configuration.ts';
 import { createLog } from '../../src/daemon/log.ts';
 import { Measures } from '../../src/daemon/metrics/measures.ts';
 import { systemClock, systemEnvironment, systemRandom, wallClock } from '../../src/daemon/system.ts';
-import { SimulatedEngine } from '../../src/engine/simulated/index.ts';
 import { backupPort } from '../../src/node/backup/backup.ts';
 import { SwarmNode } from '../../src/node/lifecycle/swarm-node.ts';
 import type { NodeEngine } from '../../src/node/runtime/node-engine.ts';
+import { SimulatedEngine } from '../../test/support/engine/simulated/index.ts';
 
 const [stateDirectory = '', socket = ''] = process.argv.slice(2);
 const clock = systemClock();

@@ -1,4 +1,3 @@
-import { SeededRandom } from '../../src/base/index.ts';
 import { PENDING_MESSAGE } from '../../src/control/allocator/index.ts';
 import {
   type ContainerId,
@@ -13,7 +12,8 @@ import {
   timestamp,
 } from '../../src/model/index.ts';
 import { type Change, MAX_CHANGES, Store, type Transaction } from '../../src/store/index.ts';
-import { clusterObject, nodeObject, put, serviceObject } from '../../src/store/testing.ts';
+import { SeededRandom } from '../../test/support/base/seeded-random.ts';
+import { clusterObject, nodeObject, put, serviceObject } from '../../test/support/store/fixtures.ts';
 import { CodecLog } from './codec-log.ts';
 
 /** Zones that the nodes' label `zone` names in turn. */

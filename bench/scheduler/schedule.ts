@@ -1,6 +1,6 @@
-import { SeededRandom } from '../../src/base/index.ts';
 import type { Loop } from '../../src/control/index.ts';
 import type { Transaction } from '../../src/store/index.ts';
+import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import type { CodecLog } from './codec-log.ts';
 
 /**

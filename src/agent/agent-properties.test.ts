@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { AgentWorld, complete, increment, task } from '../../test/support/agent/world.ts';
 import { compareStates, type DesiredState, isTerminal, type TaskId } from '../model/index.ts';
-import { AgentWorld, complete, increment, task } from './agent-world.ts';
 
 /** What may befall a node. */
 type Act =

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
+import { AgentWorld, complete, increment, task, template, worldWith } from '../../test/support/agent/world.ts';
 import { RucheError } from '../base/index.ts';
 import { engineError } from '../engine/index.ts';
 import type { NetworkId, TaskId } from '../model/index.ts';
-import { AgentWorld, complete, increment, task, template, worldWith } from './agent-world.ts';
 import { noNetwork } from './dependencies.ts';
 import { decodeState } from './state/format.ts';
 

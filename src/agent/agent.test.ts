@@ -1,6 +1,16 @@
 import { describe, expect, test } from 'vitest';
+import {
+  AgentWorld,
+  complete,
+  fence,
+  IMAGE,
+  increment,
+  NODE,
+  task,
+  template,
+  worldWith,
+} from '../../test/support/agent/world.ts';
 import type { NetworkId, TaskId } from '../model/index.ts';
-import { AgentWorld, complete, fence, IMAGE, increment, NODE, task, template, worldWith } from './agent-world.ts';
 import { type DataPlane, noNetwork } from './dependencies.ts';
 
 describe('the way of a task', () => {

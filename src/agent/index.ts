@@ -9,7 +9,6 @@
  */
 export { type Agent, type AgentOptions, createAgent } from './agent.ts';
 export { portsBesideEngine, portsMadeWith, portsOf } from './container/host-ports.ts';
-export { MemoryTaskFiles } from './container/memory-task-files.ts';
 export {
   type AgentLog,
   type AgentNetwork,

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import { IdMap } from './id-map.ts';
-import { SeededRandom } from './random.ts';
 
 const anyKey = fc.oneof(fc.string({ maxLength: 3 }), fc.constantFrom('task1', 'task2', 'task12'));
 const anyStep = fc.tuple(fc.constantFrom('set', 'delete'), anyKey, fc.nat());

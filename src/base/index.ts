@@ -6,7 +6,7 @@ export { Semaphore } from './async/semaphore.ts';
 export { sleep } from './async/sleep.ts';
 export { type TimeoutOptions, withTimeout, withTimeoutSignal } from './async/timeout.ts';
 export { alone, type Line } from './channel.ts';
-export { type Cancel, type Clock, type Instant, ManualClock, type Stopwatch, type Timers } from './clock.ts';
+export type { Cancel, Clock, Instant, Stopwatch, Timers } from './clock.ts';
 export {
   AssertionFailed,
   assert,
@@ -28,4 +28,4 @@ export {
   unreachable,
 } from './errors.ts';
 export { IdMap } from './id-map.ts';
-export { type Random, SeededRandom } from './random.ts';
+export type { Random } from './random.ts';

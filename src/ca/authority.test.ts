@@ -1,11 +1,11 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { rootCertificates } from 'node:tls';
 import { describe, expect, test } from 'vitest';
+import { DAY, foreignRoot, HOUR } from '../../test/support/ca/fixtures.ts';
 import type { ClusterId, NodeId } from '../model/index.ts';
 import { createRoot, crossSign, subjectOf, trustInfo } from './authority.ts';
 import { issueNodeCertificate, signNodeCertificate } from './node-certificate.ts';
 import { newSigningRequest } from './signing-request.ts';
-import { DAY, foreignRoot, HOUR } from './testing.ts';
 import { loadX509, toPem } from './x509.ts';
 
 const NOW = Date.UTC(2026, 0, 2);

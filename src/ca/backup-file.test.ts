@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { SeededRandom } from '../base/index.ts';
+import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import { openBackup, sealBackup } from './backup-file.ts';
 
 const facts = { clusterId: 'c1', createdAt: '2026-01-02T03:04:05Z' };

@@ -1,7 +1,7 @@
 import { createPrivateKey } from 'node:crypto';
 import { expect, test } from 'vitest';
+import { DAY, foreignRoot, type RootTraits } from '../../test/support/ca/fixtures.ts';
 import { ownRoot } from './custom-root.ts';
-import { DAY, foreignRoot, type RootTraits } from './testing.ts';
 
 const NOW = Date.UTC(2026, 0, 2);
 

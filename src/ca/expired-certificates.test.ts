@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import { SeededRandom } from '../base/index.ts';
+import { SeededRandom } from '../../test/support/base/seeded-random.ts';
+import { clusterWithRoot, DAY, type Member, meet, member } from '../../test/support/ca/fixtures.ts';
 import type { Node, NodeId } from '../model/index.ts';
 import { certificateSeen, certify } from './issue.ts';
 import { createJoinToken, isRootOfToken } from './join-token.ts';
 import { newSigningRequest } from './signing-request.ts';
-import { clusterWithRoot, DAY, type Member, meet, member } from './testing.ts';
 import { judgeManager, judgePeer, type Occasion } from './verify-peer.ts';
 
 /** Handshakes go by the machine's clock. */

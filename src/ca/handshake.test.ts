@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { clusterWithRoot, DAY, HOUR, type Member, meet, member } from './testing.ts';
+import { clusterWithRoot, DAY, HOUR, type Member, meet, member } from '../../test/support/ca/fixtures.ts';
 import { judgeManager, judgePeer } from './verify-peer.ts';
 
 /** Handshakes go by the machine's clock. */

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
+import { clusterWithRoot, DAY, HOUR, member } from '../../test/support/ca/fixtures.ts';
 import type { Node } from '../model/index.ts';
 import { type CertificateFacts, certificateFacts } from './certificate-info.ts';
 import { certificateSeen, certify } from './issue.ts';
 import { newSigningRequest } from './signing-request.ts';
-import { clusterWithRoot, DAY, HOUR, member } from './testing.ts';
 import { judgePeer, mayBeNews } from './verify-peer.ts';
 
 const NOW = Date.UTC(2026, 0, 2);

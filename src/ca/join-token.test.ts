@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { SeededRandom } from '../base/index.ts';
+import { SeededRandom } from '../../test/support/base/seeded-random.ts';
+import { clusterWithRoot } from '../../test/support/ca/fixtures.ts';
 import { createRoot, rootDigest } from './authority.ts';
 import {
   createJoinToken,
@@ -9,7 +10,6 @@ import {
   rotateJoinTokens,
   sameToken,
 } from './join-token.ts';
-import { clusterWithRoot } from './testing.ts';
 
 const NOW = Date.UTC(2026, 0, 2);
 

@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { SeededRandom } from '../base/index.ts';
+import { SeededRandom } from '../../test/support/base/seeded-random.ts';
+import { clusterWithRoot } from '../../test/support/ca/fixtures.ts';
+import { SimulatedDisk, type SimulatedFaults } from '../../test/support/wal/simulated/index.ts';
 import type { Cluster } from '../model/index.ts';
 import { openLog } from '../wal/index.ts';
-import { SimulatedDisk, type SimulatedFaults } from '../wal/simulated/index.ts';
 import type { NodeKeys } from './key-file.ts';
 import { KeyKeeper, lockOf, relock, withoutOlderKeys } from './key-store.ts';
-import { clusterWithRoot } from './testing.ts';
 import { changeUnlockKey, createUnlockKey, parseUnlockKey } from './unlock-key.ts';
 
 /** What the key file holds, as `writeKeyFile` replaces it: whole, or not at all. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { SeededRandom } from '../base/index.ts';
+import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import { type RenewalFacts, renewalPauseMs, renewalReason, renewalTime } from './renewal.ts';
 
 const certificate = { validFrom: 1_000, validUntil: 11_000 };

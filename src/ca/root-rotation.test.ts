@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { SeededRandom } from '../base/index.ts';
+import { SeededRandom } from '../../test/support/base/seeded-random.ts';
+import { clusterWithRoot, DAY, foreignRoot, type Member, meet, member } from '../../test/support/ca/fixtures.ts';
 import { rootRotationLoop } from '../control/root-rotation/index.ts';
 import type { Cluster, Node, NodeId, NodeRole } from '../model/index.ts';
 import { type Change, Store } from '../store/index.ts';
@@ -9,7 +10,6 @@ import { certify } from './issue.ts';
 import { roleOfToken } from './join-token.ts';
 import { changeRoot } from './root-rotation.ts';
 import { newSigningRequest } from './signing-request.ts';
-import { clusterWithRoot, DAY, foreignRoot, type Member, meet, member } from './testing.ts';
 import { shownTrust, trustedRoots } from './trust.ts';
 import { judgeManager, judgePeer } from './verify-peer.ts';
 

@@ -1,9 +1,9 @@
 import { beforeAll, describe, expect, test } from 'vitest';
+import { clusterWithRoot, DAY, foreignRoot, HOUR, member } from '../../test/support/ca/fixtures.ts';
 import type { Cluster, ClusterId, Node, NodeId } from '../model/index.ts';
 import type { KeyedCertificate } from './authority.ts';
 import { certificateFacts } from './certificate-info.ts';
 import type { ShownCertificate } from './handshake.ts';
-import { clusterWithRoot, DAY, foreignRoot, HOUR, member } from './testing.ts';
 import { judgeManager, judgePeer, type Occasion } from './verify-peer.ts';
 
 const NOW = Date.UTC(2026, 0, 2);

@@ -6,6 +6,8 @@
  * - Work is proportional to what changed, never to the cluster; what walks more says so.
  * - `act` is called again only when the outcome of all it returned is known.
  */
+
+export { type Owned, OwnerWatch, owned } from '../../test/support/control/owner-watch.ts';
 export {
   attachedTo,
   blockOver,
@@ -15,10 +17,7 @@ export {
   newOverlaps,
   nodeBlocks,
   type Overlap,
-  type Owned,
-  OwnerWatch,
   overlapsOf,
-  owned,
   restOf,
   type SubnetUsage,
   taskInTheWay,

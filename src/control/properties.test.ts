@@ -1,12 +1,12 @@
 import fc from 'fast-check';
 import { test } from 'vitest';
+import { anyPlan, anyTrouble, befall, recover, type Trouble } from '../../test/support/control/faults.ts';
+import { globalWeb, toImageWith, toReplicas, web } from '../../test/support/control/specs.ts';
+import { World } from '../../test/support/control/world.ts';
 import { assert } from '../base/index.ts';
 import type { ServiceId, ServiceSpec } from '../model/index.ts';
 import { isDirty } from './index.ts';
 import { LARGE_SERVICE } from './tasks/index.ts';
-import { anyPlan, anyTrouble, befall, recover, type Trouble } from './testing/faults.ts';
-import { globalWeb, toImageWith, toReplicas, web } from './testing/specs.ts';
-import { World } from './testing/world.ts';
 
 type Deed =
   | { readonly kind: 'scale'; readonly to: number }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { toReplicas, web } from '../../test/support/control/specs.ts';
+import { World } from '../../test/support/control/world.ts';
 import { MAX_CHANGES } from '../store/index.ts';
-import { toReplicas, web } from './testing/specs.ts';
-import { World } from './testing/world.ts';
 
 const REPLICAS = 10_000;
 const NODES = 10;

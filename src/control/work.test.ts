@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
-import { SeededRandom } from '../base/index.ts';
+import { SeededRandom } from '../../test/support/base/seeded-random.ts';
+import { cluster, nodeObject, put, write } from '../../test/support/store/fixtures.ts';
 import type { Service } from '../model/index.ts';
 import type { View } from '../store/index.ts';
-import { cluster, nodeObject, put, write } from '../store/testing.ts';
 import { globalLoop } from './global/index.ts';
-import { type Loop, MAX_OBJECTS_PER_ACT } from './runtime/loop.ts';
 import { replicateLoop } from './replicated/index.ts';
+import { type Loop, MAX_OBJECTS_PER_ACT } from './runtime/loop.ts';
 import { takeAll } from './runtime/steps.ts';
 import { updateLoop } from './update/index.ts';
 

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, test } from 'vitest';
-import { ManualClock } from '../base/index.ts';
+import { ManualClock } from '../../test/support/base/manual-clock.ts';
 import { LAST_LINES, LogWriter, MAX_WAITING_BYTES } from './log-writer.ts';
 
 /** A reader that takes so many bytes, or nothing at all. */

@@ -1,5 +1,5 @@
 /**
- * Container engines. `port/` says what an engine must do; docker/, embedded/ and simulated/ do it. One suite of tests
+ * Container engines. `port/` says what an engine must do; docker/, embedded/ and test/support/engine/simulated/ do it. One suite of tests
  * (`port/suite.ts`) runs on all.
  * - Containers, their exit codes and their logs survive any stop, crash or upgrade of Ruche.
  * - Adapters know nothing of services, stores or each other.

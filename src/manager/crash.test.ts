@@ -1,12 +1,13 @@
 import { expect, test } from 'vitest';
-import { ManualClock, SeededRandom } from '../base/index.ts';
-import { lineToLog, MemoryLog, settle, testNodeId } from '../replication/testing.ts';
-import { put, serviceObject } from '../store/testing.ts';
+import { ManualClock } from '../../test/support/base/manual-clock.ts';
+import { SeededRandom } from '../../test/support/base/seeded-random.ts';
+import { bootstrapInput } from '../../test/support/manager/fixtures.ts';
+import { lineToLog, MemoryLog, settle, testNodeId } from '../../test/support/replication/fixtures.ts';
+import { put, serviceObject } from '../../test/support/store/fixtures.ts';
+import { SimulatedDisk } from '../../test/support/wal/simulated/index.ts';
 import { openLog } from '../wal/index.ts';
-import { SimulatedDisk } from '../wal/simulated/index.ts';
 import { bootstrap } from './bootstrap.ts';
 import { type Manager, startManager } from './manager.ts';
-import { bootstrapInput } from './testing.ts';
 
 const dataKey = new Uint8Array(32).fill(9);
 

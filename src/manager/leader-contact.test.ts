@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { ManualClock } from '../base/index.ts';
-import { settle } from '../replication/testing.ts';
+import { ManualClock } from '../../test/support/base/manual-clock.ts';
+import { settle } from '../../test/support/replication/fixtures.ts';
 import { storeError } from '../store/index.ts';
 import { LeaderContact } from './leader-contact.ts';
 import { AwakeTime } from './uptime-clock.ts';

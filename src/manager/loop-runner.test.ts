@@ -1,10 +1,12 @@
 import { expect, test } from 'vitest';
-import { AssertionFailed, baseError, type Instant, ManualClock, SeededRandom } from '../base/index.ts';
+import { ManualClock } from '../../test/support/base/manual-clock.ts';
+import { SeededRandom } from '../../test/support/base/seeded-random.ts';
+import { MemoryLog, settle } from '../../test/support/replication/fixtures.ts';
+import { cluster, nodeObject, put, serviceObject, taskObject, write } from '../../test/support/store/fixtures.ts';
+import { AssertionFailed, baseError, type Instant } from '../base/index.ts';
 import type { Loop, LoopContext } from '../control/index.ts';
 import { nextTurn, replicationError } from '../replication/index.ts';
-import { MemoryLog, settle } from '../replication/testing.ts';
 import { type Commit, type Outcome, type Store, storeError, type Transaction, type View } from '../store/index.ts';
-import { cluster, nodeObject, put, serviceObject, taskObject, write } from '../store/testing.ts';
 import { LoopRunner } from './loop-runner.ts';
 
 /** A loop that notes what it is told and decides what the test says. */

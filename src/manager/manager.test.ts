@@ -1,13 +1,20 @@
 import { expect, test } from 'vitest';
-import { ManualClock, SeededRandom } from '../base/index.ts';
+import { ManualClock } from '../../test/support/base/manual-clock.ts';
+import { SeededRandom } from '../../test/support/base/seeded-random.ts';
+import { bootstrapInput } from '../../test/support/manager/fixtures.ts';
+import {
+  lineToLog,
+  MemoryLog,
+  MemoryWal,
+  testNodeId as nodeId,
+  settle,
+} from '../../test/support/replication/fixtures.ts';
+import { put, serviceObject } from '../../test/support/store/fixtures.ts';
 import type { TaskId } from '../model/index.ts';
-import { lineToLog, MemoryLog, MemoryWal, testNodeId as nodeId, settle } from '../replication/testing.ts';
 import { type AgentConnection, type ManagerMessage, memoryPair } from '../rpc/index.ts';
 import type { Commit, View } from '../store/index.ts';
-import { put, serviceObject } from '../store/testing.ts';
 import { bootstrap } from './bootstrap.ts';
 import { type Manager, type ManagerOptions, startManager } from './manager.ts';
-import { bootstrapInput } from './testing.ts';
 
 const firstEntry = bootstrap(bootstrapInput());
 

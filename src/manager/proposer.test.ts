@@ -1,10 +1,11 @@
 import { expect, test } from 'vitest';
-import { ManualClock, SeededRandom } from '../base/index.ts';
+import { ManualClock } from '../../test/support/base/manual-clock.ts';
+import { SeededRandom } from '../../test/support/base/seeded-random.ts';
+import { lineToLog, MemoryWal, settle } from '../../test/support/replication/fixtures.ts';
+import { nodeObject, put } from '../../test/support/store/fixtures.ts';
 import { raftError } from '../raft/index.ts';
 import { nextTurn, openLinkedLog, StoreMachine } from '../replication/index.ts';
-import { lineToLog, MemoryWal, settle } from '../replication/testing.ts';
 import { decodeEntry, Store, type Transaction } from '../store/index.ts';
-import { nodeObject, put } from '../store/testing.ts';
 import {
   MAX_ENTRY_CHANGES,
   MAX_LANE_TRANSACTIONS,

@@ -1,15 +1,17 @@
 import { expect, test } from 'vitest';
-import { type Clock, ManualClock, SeededRandom } from '../base/index.ts';
+import { ManualClock } from '../../test/support/base/manual-clock.ts';
+import { SeededRandom } from '../../test/support/base/seeded-random.ts';
+import { bootstrapInput } from '../../test/support/manager/fixtures.ts';
+import { TestNetwork } from '../../test/support/replication/driver.ts';
+import { lineToLog, MemoryLog, MemoryWal, settle, testNodeId } from '../../test/support/replication/fixtures.ts';
+import { nodeObject, put, serviceObject } from '../../test/support/store/fixtures.ts';
+import type { Clock } from '../base/index.ts';
 import { demotion } from '../control/index.ts';
 import type { Node, NodeId, NodeRole } from '../model/index.ts';
-import { TestNetwork } from '../replication/driver/testing.ts';
 import { TICK_MS } from '../replication/index.ts';
-import { lineToLog, MemoryLog, MemoryWal, settle, testNodeId } from '../replication/testing.ts';
 import type { View } from '../store/index.ts';
-import { nodeObject, put, serviceObject } from '../store/testing.ts';
 import { bootstrap } from './bootstrap.ts';
 import { type Manager, startManager } from './manager.ts';
-import { bootstrapInput } from './testing.ts';
 
 const clock = new ManualClock(1_700_000_000_000);
 

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
+import { MemoryLog } from '../../test/support/replication/fixtures.ts';
+import { nodeObject, put, write } from '../../test/support/store/fixtures.ts';
 import type { Network, NodeRange } from '../model/index.ts';
-import { MemoryLog } from '../replication/testing.ts';
 import { Store } from '../store/index.ts';
-import { nodeObject, put, write } from '../store/testing.ts';
 import { noteOverlaps } from './warnings.ts';
 
 test('the log names node, route and network when a machine gets a route over one, and not again', () => {

@@ -1,6 +1,6 @@
 import { inspect } from 'node:util';
 import { describe, expect, test } from 'vitest';
-import { ManualClock } from '../base/index.ts';
+import { ManualClock } from '../../test/support/base/manual-clock.ts';
 import {
   type NetworkFact,
   type NetworkId,

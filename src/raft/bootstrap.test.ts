@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { SeededRandom } from '../base/index.ts';
+import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import { soleMember } from './bootstrap.ts';
 import { decodeConfiguration, encodeConfiguration } from './configuration.ts';
 import type { Persisted } from './entry.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Chaos } from './testing/chaos.ts';
+import { Chaos } from '../../test/support/raft/chaos.ts';
 
 /** `RAFT_SEEDS=20000 npx vitest run src/raft/chaos` for a long look. */
 const SEEDS = Number(process.env.RAFT_SEEDS ?? 200);

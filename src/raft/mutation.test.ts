@@ -2,15 +2,15 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { stop } from 'esbuild';
 import { afterAll, expect, test } from 'vitest';
-import { brokenCore, bugs } from './testing/bugs.ts';
-import { Chaos } from './testing/chaos.ts';
-import { play, scenarioFiles } from './testing/script.ts';
-import type { RaftMaker } from './testing/simulated-member.ts';
+import { brokenCore, bugs } from '../../test/support/raft/bugs.ts';
+import { Chaos } from '../../test/support/raft/chaos.ts';
+import { play, SCENARIO_DIRECTORY, scenarioFiles } from '../../test/support/raft/script.ts';
+import type { RaftMaker } from '../../test/support/raft/simulated-member.ts';
 
 const CHAOS_SEEDS = 100;
 
 const scenarios = scenarioFiles()
-  .map((file) => readFileSync(join(import.meta.dirname, 'scenarios', file), 'utf8'))
+  .map((file) => readFileSync(join(SCENARIO_DIRECTORY, file), 'utf8'))
   .flatMap((text) => text.split('\n\n'));
 
 afterAll(stop);

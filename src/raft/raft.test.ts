@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { SeededRandom } from '../base/index.ts';
+import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import { soleMember } from './bootstrap.ts';
 import { encodeConfiguration } from './configuration.ts';
 import type { Message } from './messages.ts';

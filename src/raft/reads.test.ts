@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { SeededRandom } from '../base/index.ts';
+import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import { LocalReads, ReadRounds } from './reads.ts';
 
 const three = { voters: ['a', 'b', 'c'], learners: [], outgoingVoters: [] };

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Cluster } from './testing/cluster.ts';
+import { Cluster } from '../../test/support/raft/cluster.ts';
 
 /** A life with writes, a change of leaders and of members, and snapshots. `onWrite` comes before each write to a disk is finished. */
 function live(onWrite: (cluster: Cluster, id: string) => void): Cluster {

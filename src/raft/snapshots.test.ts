@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { Cluster } from '../../test/support/raft/cluster.ts';
 import type { ChunkMessage } from './messages.ts';
-import { Cluster } from './testing/cluster.ts';
 
 /** Where a snapshot of 10 chunks goes over a line on which each takes so many ticks; gives the chunks that were sent until it is there. */
 function sentOver(ticksOfChunk: number): number {

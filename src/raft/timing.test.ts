@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { SeededRandom } from '../base/index.ts';
-import { Cluster } from './testing/cluster.ts';
+import { SeededRandom } from '../../test/support/base/seeded-random.ts';
+import { Cluster } from '../../test/support/raft/cluster.ts';
 
 /** A cluster with the default times, and a leader. */
 function clusterOf(seed: number, size: number): Cluster {

@@ -69,7 +69,6 @@ export type { AgentConnection, Connection, ManagerConnection, Transport } from '
 export { type Hello, ownVersions, type Versions } from './transport/framing/hello.ts';
 export type { Link, LinkListener } from './transport/link.ts';
 export type { Target } from './transport/peers/connections.ts';
-export { MemoryNetwork, memoryLinks } from './transport/peers/memory-network.ts';
 export type { Arrival, CertificateFacts, Judge, Network, Remote, ShownCertificate } from './transport/peers/network.ts';
 export { Peers, type PeersOptions } from './transport/peers/peers.ts';
 export { type RefusalEvent, RefusalLog } from './transport/peers/rejection-log.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { cluster, put, write } from '../../test/support/store/fixtures.ts';
 import type { NodeDescription } from '../model/index.ts';
-import { cluster, put, write } from './testing.ts';
 
 test('the smallest packet size of the nodes follows them as they change and go; one that does not tell has the usual one', () => {
   const store = cluster({ nodes: [{}, {}, {}] });

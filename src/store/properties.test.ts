@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { clusterObject, nodeObject, put, serviceObject, taskObject } from '../../test/support/store/fixtures.ts';
 import type { NodeId, Service, ServiceId, ServiceSpec, TaskId } from '../model/index.ts';
 import { kindNames } from '../model/index.ts';
 import type { Change, Entry, Precondition, Transaction } from './change.ts';
@@ -7,7 +8,6 @@ import { decodeEntry, encodeEntry } from './codec/entry.ts';
 import { snapshotSlices } from './codec/snapshot.ts';
 import { Store } from './store.ts';
 import { idOf, templateKey } from './tables.ts';
-import { clusterObject, nodeObject, put, serviceObject, taskObject } from './testing.ts';
 
 const nodeIds = ['n1', 'n2', 'n3'];
 const serviceIds = ['s1', 's2', 's3'];

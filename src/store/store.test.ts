@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
+import { cluster, nodeObject, put, serviceObject, taskObject, write } from '../../test/support/store/fixtures.ts';
 import type { NodeId, Service, ServiceId, ServiceSpec, TaskId } from '../model/index.ts';
 import type { AssignedPlace, Change, Entry, Precondition } from './change.ts';
 import { decodeEntry, encodeEntry } from './codec/entry.ts';
 import { Store } from './store.ts';
-import { cluster, nodeObject, put, serviceObject, taskObject, write } from './testing.ts';
 
 const id = 'service1' as ServiceId;
 

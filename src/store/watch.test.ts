@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { cluster, nodeObject, put, write } from '../../test/support/store/fixtures.ts';
 import type { Commit } from './change.ts';
 import { snapshotSlices } from './codec/snapshot.ts';
-import { cluster, nodeObject, put, write } from './testing.ts';
 
 const node = (number: number) => put('node', nodeObject({}, number));
 

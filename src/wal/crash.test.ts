@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { SeededRandom } from '../base/index.ts';
+import { SeededRandom } from '../../test/support/base/seeded-random.ts';
+import { SimulatedDisk, type SimulatedFaults } from '../../test/support/wal/simulated/index.ts';
 import type { SyncPoint } from './disk.ts';
 import { openLog } from './open.ts';
-import { SimulatedDisk, type SimulatedFaults } from './simulated/index.ts';
 
 const dataKey = new Uint8Array(32).fill(7);
 const SEGMENT = 4096;

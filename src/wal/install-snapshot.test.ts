@@ -1,9 +1,10 @@
 import { expect, test } from 'vitest';
-import { type RucheError, SeededRandom } from '../base/index.ts';
+import { SeededRandom } from '../../test/support/base/seeded-random.ts';
+import { SimulatedDisk } from '../../test/support/wal/simulated/index.ts';
+import type { RucheError } from '../base/index.ts';
 import { walError } from './errors.ts';
 import type { SnapshotMark } from './log.ts';
 import { openLog } from './open.ts';
-import { SimulatedDisk } from './simulated/index.ts';
 
 const random = new SeededRandom(1);
 

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { SeededRandom } from '../base/index.ts';
+import { SeededRandom } from '../../test/support/base/seeded-random.ts';
+import { SimulatedDisk, type SimulatedFaults } from '../../test/support/wal/simulated/index.ts';
 import { type OpenOptions, openLog } from './open.ts';
 import { segmentName } from './segment.ts';
-import { SimulatedDisk, type SimulatedFaults } from './simulated/index.ts';
 import { snapshotName } from './snapshot.ts';
 
 const random = new SeededRandom(1);

@@ -27,7 +27,7 @@ import { FrameReader, FrameWriter, frameKinds, LAST, WHOLE } from '../../src/rpc
 import { decodeHello, encodeHello, type Hello } from '../../src/rpc/transport/framing/hello.ts';
 import { type AnyPut, decodeEntry, type Entry, encodeEntry, Store, snapshotSlices } from '../../src/store/index.ts';
 import { openLog } from '../../src/wal/index.ts';
-import { SimulatedDisk } from '../../src/wal/simulated/index.ts';
+import { SimulatedDisk } from '../support/wal/simulated/index.ts';
 import { goldenFormat, mapValues } from './golden.ts';
 import {
   containerId,

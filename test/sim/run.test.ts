@@ -1,7 +1,7 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
-import { SeededRandom } from '../../src/base/index.ts';
+import { SeededRandom } from '../support/base/seeded-random.ts';
 import { bugs, seamsWith } from './bugs/index.ts';
 import { defaultPlan, drawScenario, planOf, unmixed } from './plan/index.ts';
 import { runScenario } from './run.ts';

@@ -4,12 +4,12 @@ import { chown, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ownerOf } from '../../src/node/runtime/embedded/embedded.ts';
-import { ownPlace } from '../../src/node/testing/place.ts';
 import { type ApiAnswer, apiCall, apiCallOk } from './api-call.ts';
 import { type CommandOptions, run, succeed, until } from './command.ts';
 import { untilNoTrace } from './leftovers.ts';
 import type { OwnMounts } from './mounts.ts';
 import type { OwnNetwork } from './network.ts';
+import { ownPlace } from './node/listen-address.ts';
 
 export interface DaemonOptions {
   readonly engine: 'embedded' | 'docker';

@@ -1,8 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { SeededRandom } from '../../src/base/index.ts';
 import type { Service } from '../../src/model/index.ts';
 import { History } from '../sim/history/history.ts';
 import { type ApiAnswer, apiCall } from './api-call.ts';
+import { SeededRandom } from './base/seeded-random.ts';
 import { until } from './command.ts';
 
 const ABSENT = 'absent';

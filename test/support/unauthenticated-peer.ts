@@ -7,8 +7,8 @@ import type { NodeId } from '../../src/model/index.ts';
 import { judgeByRoot } from '../../src/node/identity/peer-authorization.ts';
 import { joinCluster } from '../../src/node/lifecycle/join.ts';
 import { Peers, tlsNetwork } from '../../src/rpc/index.ts';
-import { type Identity, meansOf } from '../../src/rpc/testing/tls-cluster.ts';
 import { joinTransport } from '../../src/rpc/transport/agent/stream-transport.ts';
+import { type Identity, meansOf } from './rpc/tls-cluster.ts';
 
 /** Who stands at the door of a manager: another machine as far as its port can tell. */
 

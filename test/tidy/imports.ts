@@ -36,7 +36,7 @@ function read(path: string): SourceFile {
     room: path.split('/')[1] ?? '',
     text,
     lines: text.split('\n').length - 1,
-    isTest: /\.(test|bench)\.ts$|\/(testing|suite|fixtures?)(\.ts$|\/)/.test(path),
+    isTest: /\.(test|bench)\.ts$/.test(path) || path.startsWith('test/support/'),
     imports,
   };
 }

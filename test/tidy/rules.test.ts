@@ -3,18 +3,18 @@ import { sourceFiles } from './imports.ts';
 import { allowedImports, pureFolders } from './rules.ts';
 
 // The simulator lives under test/, but the layering rules apply to it as they do to a package.
-const sources = [...sourceFiles('src'), ...sourceFiles('test/sim')];
+const sources = [...sourceFiles('src'), ...sourceFiles('test/sim'), ...sourceFiles('test/support')];
 const production = sources.filter((file) => !file.isTest);
 const roomOf = (path: string) => (path.startsWith('src/') ? path.split('/')[1] : undefined);
 
 describe('the house', () => {
   test('every room is named in the rules, and imports only what the rules allow', () => {
-    const wrong = sources.flatMap((file) => {
+    const wrong = production.flatMap((file) => {
       const allowed = allowedImports[file.room];
       if (allowed === undefined) return [`${file.path}: the room ${file.room} is not in test/tidy/rules.ts`];
       return file.imports
-        .map((imported) => ({ imported, room: roomOf(imported) }))
-        .filter(({ room }) => room !== undefined && room !== file.room && !allowed.includes(room) && !file.isTest)
+        .map((imported) => ({ imported, room: roomOf(imported.replace(/^test\/support\//, 'src/')) }))
+        .filter(({ room }) => room !== undefined && room !== file.room && !allowed.includes(room))
         .map(({ imported }) => `${file.path} imports ${imported}`);
     });
     expect(wrong).toEqual([]);
@@ -24,10 +24,24 @@ describe('the house', () => {
     const wrong = sources.flatMap((file) =>
       file.imports
         .filter((imported) => roomOf(imported) !== undefined && roomOf(imported) !== file.room)
-        .filter((imported) => !imported.endsWith('/index.ts') && !imported.includes('/testing'))
+        .filter((imported) => !imported.endsWith('/index.ts'))
         .filter(() => !file.isTest)
         .map((imported) => `${file.path} imports ${imported}`),
     );
+    expect(wrong).toEqual([]);
+  });
+
+  test('production code imports neither test code nor a test library', () => {
+    const isTestCode = /^(test|bench)\/|\.test\.ts$|^(vitest|fast-check)(\/|$)/;
+    const wrong = production
+      .filter((file) => file.path.startsWith('src/'))
+      .flatMap((file) => file.imports.filter((name) => isTestCode.test(name)).map((name) => `${file.path}: ${name}`));
+    expect(wrong).toEqual([]);
+  });
+
+  test('test support is in test/support, not in src', () => {
+    const isSupport = /[/-](testing|suite|fixtures?|fakes?|mocks?|stubs?|simulated|world)(\.ts$|[/-])/;
+    const wrong = production.map((file) => file.path).filter((path) => path.startsWith('src/') && isSupport.test(path));
     expect(wrong).toEqual([]);
   });
 

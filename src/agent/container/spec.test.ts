@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
+import { NODE, task, template } from '../../../test/support/agent/world.ts';
 import type { ContainerSpec, NodeDescription, TaskTemplate } from '../../model/index.ts';
-import { NODE, task, template } from '../agent-world.ts';
 import { planContainer, stopGraceMs } from './spec.ts';
 
 const node: NodeDescription = { Hostname: 'h1', Platform: { Architecture: 'x86_64', OS: 'linux' } };

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { AgentWorld, complete, increment, task, template } from '../../../test/support/agent/world.ts';
 import type { DesiredState, Payload, TaskId } from '../../model/index.ts';
-import { AgentWorld, complete, increment, task, template } from '../agent-world.ts';
 import { ALONE_RESTART_MS } from '../task/state-machine.ts';
 
 const spec = {

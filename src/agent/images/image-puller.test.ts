@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { ManualClock } from '../../base/index.ts';
+import { silentLog } from '../../../test/support/agent/world.ts';
+import { ManualClock } from '../../../test/support/base/manual-clock.ts';
+import { SimulatedEngine } from '../../../test/support/engine/simulated/index.ts';
 import { type Engine, type EngineImage, engineError, type PullOptions } from '../../engine/index.ts';
-import { SimulatedEngine } from '../../engine/simulated/index.ts';
 import { nodeError } from '../../node/index.ts';
-import { silentLog } from '../agent-world.ts';
 import { WorkQueue } from '../task/work-queue.ts';
 import {
   FAILED_PULL_MEMORY_MS,

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { complete, fence, increment, task, worldWith } from '../../../test/support/agent/world.ts';
 import type { Assignments } from '../../rpc/index.ts';
-import { complete, fence, increment, task, worldWith } from '../agent-world.ts';
 
 /** How long the answer to `needComplete` may take before it is asked for again, ms. */
 const PATIENCE_MS = 10_000;

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
+import { complete, fence, increment, task, template } from '../../../test/support/agent/world.ts';
 import type { TaskId } from '../../model/index.ts';
-import { complete, fence, increment, task, template } from '../agent-world.ts';
 import { StateMarks } from '../state/dirty-tracker.ts';
 import { HeldAssignments } from './assignment-cache.ts';
 import { compareFences } from './reconcile.ts';

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { ManualClock, SeededRandom } from '../../base/index.ts';
+import { ManualClock } from '../../../test/support/base/manual-clock.ts';
+import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
 import type { NodeDescription, NodeId } from '../../model/index.ts';
 import { type Assignments, type Fence, MAX_DESCRIPTION_BYTES, memoryPair, memoryTransport } from '../../rpc/index.ts';
 import type { SessionOptions } from './session.ts';

@@ -1,8 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { ManualClock, type Random, SeededRandom } from '../../base/index.ts';
+import { fence, NODE, silentLog, task, template } from '../../../test/support/agent/world.ts';
+import { ManualClock } from '../../../test/support/base/manual-clock.ts';
+import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
+import type { Random } from '../../base/index.ts';
 import type { TaskId } from '../../model/index.ts';
-import { fence, NODE, silentLog, task, template } from '../agent-world.ts';
 import type { AgentStateStorage } from '../dependencies.ts';
 import type { StateSource } from './dirty-tracker.ts';
 import { decodeState } from './format.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { complete, task, template } from '../../../test/support/agent/world.ts';
 import type { NodeId } from '../../model/index.ts';
-import { complete, task, template } from '../agent-world.ts';
 import { HeldAssignments } from '../session/assignment-cache.ts';
 import { StateMarks, wholeChanges } from './dirty-tracker.ts';
 import { StateBuilder } from './state.ts';

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
+import { AgentWorld, complete, task, template, worldWith } from '../../../test/support/agent/world.ts';
 import { type ContainerInspect, engineError } from '../../engine/index.ts';
 import type { TaskId } from '../../model/index.ts';
 import { nodeError } from '../../node/index.ts';
-import { AgentWorld, complete, task, template, worldWith } from '../agent-world.ts';
 import { portsMadeWith } from '../container/host-ports.ts';
 import { noNetwork, type TaskNetwork, type TaskPlace } from '../dependencies.ts';
 

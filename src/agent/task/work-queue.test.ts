@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ManualClock } from '../../base/index.ts';
+import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { WorkQueue } from './work-queue.ts';
 
 /** Works that end when the test says so. */

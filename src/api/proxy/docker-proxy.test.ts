@@ -3,8 +3,8 @@ import { request as httpRequest, type IncomingMessage, type Server, type ServerR
 import { connect, type Socket } from 'node:net';
 import { text as textOf } from 'node:stream/consumers';
 import { afterEach, describe, expect, test } from 'vitest';
+import { answerJson, StubEngine, type StubOptions } from '../../../test/support/engine/docker/stub-engine.ts';
 import type { Probing } from '../../engine/docker/index.ts';
-import { answerJson, StubEngine, type StubOptions } from '../../engine/docker/testing/stub-engine.ts';
 import { engineRoutes } from '../engine-routes.ts';
 import { standardHeaders } from '../http/response-writer.ts';
 import { Router } from '../http/router.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { cluster, put, write } from '../../../test/support/store/fixtures.ts';
 import type { Node } from '../../model/index.ts';
-import { cluster, put, write } from '../../store/testing.ts';
 import { keptPorts, withKeptPorts, withOwnPorts } from './port-conflicts.ts';
 
 /** Two tasks of a service that publishes two ports, on the first of three nodes. */

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { clusterObject } from '../../../test/support/store/fixtures.ts';
 import { Store } from '../../store/index.ts';
-import { clusterObject } from '../../store/testing.ts';
 import type { Exchange } from '../http/exchange.ts';
 import type { ApiPorts } from '../ports.ts';
 import { brakeWarnings, systemRoutes } from './system.ts';

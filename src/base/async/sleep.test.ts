@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ManualClock } from '../clock.ts';
+import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { sleep } from './sleep.ts';
 
 test('resolves after the delay', async () => {

@@ -1,5 +1,5 @@
 import { describe, expect, test, vi } from 'vitest';
-import { ManualClock } from '../clock.ts';
+import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { withTimeout, withTimeoutSignal } from './timeout.ts';
 
 const options = { timeoutMs: 100, what: 'the call' };

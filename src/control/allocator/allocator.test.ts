@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { SeededRandom } from '../../base/index.ts';
+import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
+import { globalWeb, toImage, toReplicas, web } from '../../../test/support/control/specs.ts';
+import { World } from '../../../test/support/control/world.ts';
 import { ADDRESS_REST_MS, type NetworkId, type ServiceSpec, type Task } from '../../model/index.ts';
-import { globalWeb, toImage, toReplicas, web } from '../testing/specs.ts';
-import { World } from '../testing/world.ts';
 
 const on = (networks: readonly string[], more: Partial<ServiceSpec> = {}): Partial<ServiceSpec> => ({
   ...more,

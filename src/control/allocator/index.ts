@@ -11,7 +11,6 @@ export { restOf, type Writes } from './address-cooldown.ts';
 export { allocateLoop } from './allocator.ts';
 export { WAITING_MESSAGE } from './messages.ts';
 export { newOverlaps, type Overlap, overlapsOf } from './overlap.ts';
-export { type Owned, OwnerWatch, owned } from './owners.ts';
 export { blockOver, type NodeBlock, nodeBlocks } from './subnet-choice.ts';
 export type { SubnetUsage } from './subnet-pool.ts';
 export { restingUntil } from './task-addresses.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { World } from '../../../test/support/control/world.ts';
 import type { NodeId, NodeRange } from '../../model/index.ts';
-import { World } from '../testing/world.ts';
 import { newOverlaps, overlapsOf } from './overlap.ts';
 
 const tunnel: NodeRange = { Prefix: '10.0.0.128/25', Kind: 'route', Interface: 'tun0' };

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { SeededRandom } from '../../base/index.ts';
+import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
 import { overlaps, type Prefix, parsePrefix } from '../../model/index.ts';
 import { OffsetSet } from '../runtime/offset-set.ts';
 import { NumberSpace } from './number-space.ts';

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
+import { toReplicas, web } from '../../../test/support/control/specs.ts';
+import { World } from '../../../test/support/control/world.ts';
 import type { NetworkId, ServiceId, ServiceSpec } from '../../model/index.ts';
 import type { Transaction } from '../../store/index.ts';
-import { toReplicas, web } from '../testing/specs.ts';
-import { World } from '../testing/world.ts';
 import { restOf } from './address-cooldown.ts';
 
 /** Six addresses, of which one is the gateway's. The world asserts of every commit that nothing has two owners. */

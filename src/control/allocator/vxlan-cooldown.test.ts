@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { web } from '../../../test/support/control/specs.ts';
+import { World } from '../../../test/support/control/world.ts';
 import { chosenVxlanIds, type NetworkId, VXLAN_OPTION } from '../../model/index.ts';
-import { web } from '../testing/specs.ts';
-import { World } from '../testing/world.ts';
 
 const STOP_MS = 30_000;
 

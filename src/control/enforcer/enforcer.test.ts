@@ -1,11 +1,12 @@
 import { expect, test } from 'vitest';
-import { assert, SeededRandom } from '../../base/index.ts';
+import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
+import { seconds, web } from '../../../test/support/control/specs.ts';
+import { World } from '../../../test/support/control/world.ts';
+import { cluster, put, write } from '../../../test/support/store/fixtures.ts';
+import { assert } from '../../base/index.ts';
 import type { Node, NodeId, ServiceId } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { cluster, put, write } from '../../store/testing.ts';
 import { takeAll } from '../runtime/steps.ts';
-import { seconds, web } from '../testing/specs.ts';
-import { World } from '../testing/world.ts';
 import { enforceLoop } from './index.ts';
 
 const delayed = { RestartPolicy: { Delay: seconds(1) } };

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { World } from '../../../test/support/control/world.ts';
 import type { Node, NodeId } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { World } from '../testing/world.ts';
 import { DownNodes } from './down-nodes.ts';
 
 test('who went down long ago is neither lost now, nor there, nor looked at again', () => {

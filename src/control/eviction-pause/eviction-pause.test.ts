@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { globalWeb, web } from '../../../test/support/control/specs.ts';
+import { World } from '../../../test/support/control/world.ts';
 import { acceptSwarmSpec, type NodeId } from '../../model/index.ts';
-import { globalWeb, web } from '../testing/specs.ts';
-import { World } from '../testing/world.ts';
 
 /** Nodes with a task each; the first so many vanish at once, as their managers tell with the first of them. */
 function vanishing(nodes: number, gone: number, world = new World()) {

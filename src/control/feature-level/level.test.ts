@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { World } from '../../../test/support/control/world.ts';
 import type { Node, NodeId } from '../../model/index.ts';
-import { World } from '../testing/world.ts';
 
 /** A node that runs a version which can take part in these levels. */
 function install(

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { globalWeb, seconds, toImage } from '../../../test/support/control/specs.ts';
+import { World } from '../../../test/support/control/world.ts';
 import type { NodeId, ServiceId, ServiceSpec } from '../../model/index.ts';
-import { globalWeb, seconds, toImage } from '../testing/specs.ts';
-import { World } from '../testing/world.ts';
 
 const onSsd: Partial<ServiceSpec> = { TaskTemplate: { Placement: { Constraints: ['node.labels.disk==ssd'] } } };
 

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
+import { globalJob, seconds } from '../../../test/support/control/specs.ts';
+import { World } from '../../../test/support/control/world.ts';
 import { assert } from '../../base/index.ts';
 import type { Node, RestartPolicy, ServiceId, ServiceSpec } from '../../model/index.ts';
-import { globalJob, seconds } from '../testing/specs.ts';
-import { World } from '../testing/world.ts';
 
 const policy = (RestartPolicy: RestartPolicy) => ({ TaskTemplate: { RestartPolicy } });
 const relabel = (spec: ServiceSpec): ServiceSpec => ({ ...spec, Labels: { ...spec.Labels, n: `${spec.Labels?.n}+` } });

@@ -1,11 +1,11 @@
 import fc from 'fast-check';
 import { test } from 'vitest';
+import { anyPlan, anyTrouble, befall, recover, type Trouble } from '../../../test/support/control/faults.ts';
+import { globalJob, job, seconds } from '../../../test/support/control/specs.ts';
+import { World } from '../../../test/support/control/world.ts';
 import { assert } from '../../base/index.ts';
 import { isTerminal, type Service, type ServiceId, type ServiceSpec } from '../../model/index.ts';
 import { isOfRun, placeOf, slotKey } from '../tasks/index.ts';
-import { anyPlan, anyTrouble, befall, recover, type Trouble } from '../testing/faults.ts';
-import { globalJob, job, seconds } from '../testing/specs.ts';
-import { World } from '../testing/world.ts';
 
 type Deed =
   | { readonly kind: 'again' }

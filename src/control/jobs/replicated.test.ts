@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
+import { job, seconds } from '../../../test/support/control/specs.ts';
+import { World } from '../../../test/support/control/world.ts';
 import { assert } from '../../base/index.ts';
 import type { Node, RestartPolicy, Service, ServiceId, ServiceSpec, Task } from '../../model/index.ts';
-import { job, seconds } from '../testing/specs.ts';
-import { World } from '../testing/world.ts';
 
 const policy = (RestartPolicy: RestartPolicy) => ({ TaskTemplate: { RestartPolicy } });
 const relabel = (spec: ServiceSpec): ServiceSpec => ({ ...spec, Labels: { ...spec.Labels, n: `${spec.Labels?.n}+` } });

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
+import { cluster, type NodeInput } from '../../../test/support/store/fixtures.ts';
 import type { Node, NodeId } from '../../model/index.ts';
-import { cluster, type NodeInput } from '../../store/testing.ts';
-import { type LogMembers, planMembers } from './plan.ts';
 import { demotion, demotionConditions } from './demotion.ts';
+import { type LogMembers, planMembers } from './plan.ts';
 
 type Reach = 'reachable' | 'unreachable' | 'unknown';
 

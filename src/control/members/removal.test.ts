@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { cluster, write } from '../../../test/support/store/fixtures.ts';
 import type { FormerManager, NodeId } from '../../model/index.ts';
 import { encodeTransaction } from '../../store/index.ts';
-import { cluster, write } from '../../store/testing.ts';
 import { nodeRemoval } from './removal.ts';
 
 /** A worker with so many tasks, the first of which came to its end. */

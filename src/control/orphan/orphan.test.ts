@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { seconds, web } from '../../../test/support/control/specs.ts';
+import { World } from '../../../test/support/control/world.ts';
 import type { NodeId } from '../../model/index.ts';
-import { seconds, web } from '../testing/specs.ts';
-import { World } from '../testing/world.ts';
 
 const HOURS = 3_600;
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { globalWeb, seconds, toImage, web } from '../../../test/support/control/specs.ts';
+import { World } from '../../../test/support/control/world.ts';
 import { assert } from '../../base/index.ts';
-import { globalWeb, seconds, toImage, web } from '../testing/specs.ts';
-import { World } from '../testing/world.ts';
 
 test('a slot keeps as many tasks as the limit says, the live one among them, the youngest first', () => {
   const world = new World();

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { toReplicas, web } from '../../../test/support/control/specs.ts';
+import { World } from '../../../test/support/control/world.ts';
 import { encodeTransaction } from '../../store/index.ts';
-import { toReplicas, web } from '../testing/specs.ts';
-import { World } from '../testing/world.ts';
 import { MAX_CHANGES_PER_ACT } from '../runtime/worklist.ts';
 
 test('a new service has its tasks created and placed in one log entry', () => {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { handedOver, later, only, scene } from '../../../test/support/control/drain-scenario.ts';
+import { toImageWith, web } from '../../../test/support/control/specs.ts';
 import { assert } from '../../base/index.ts';
-import { handedOver, later, only, scene } from '../testing/drain-scenario.ts';
-import { toImageWith, web } from '../testing/specs.ts';
 
 // Found by the simulator, seed 77.
 test.each([

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
+import { handedOver, later, only, scene } from '../../../test/support/control/drain-scenario.ts';
+import { toImage, toImageWith, toReplicas, web } from '../../../test/support/control/specs.ts';
+import { World } from '../../../test/support/control/world.ts';
 import type { Node, ServiceSpec } from '../../model/index.ts';
-import { handedOver, later, only, scene } from '../testing/drain-scenario.ts';
-import { toImage, toImageWith, toReplicas, web } from '../testing/specs.ts';
-import { World } from '../testing/world.ts';
 
 test.each([
   ['its label', web(1, later())],

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
+import { globalWeb, seconds, web } from '../../../test/support/control/specs.ts';
+import { World } from '../../../test/support/control/world.ts';
 import { assert } from '../../base/index.ts';
 import type { RestartPolicy, Task } from '../../model/index.ts';
-import { globalWeb, seconds, web } from '../testing/specs.ts';
-import { World } from '../testing/world.ts';
 
 const policy = (RestartPolicy: RestartPolicy) => ({ TaskTemplate: { RestartPolicy } });
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
+import { globalJob, globalWeb, job, toImage, toReplicas, web } from '../../../test/support/control/specs.ts';
+import { World } from '../../../test/support/control/world.ts';
 import type { ServiceSpec } from '../../model/index.ts';
-import { globalJob, globalWeb, job, toImage, toReplicas, web } from '../testing/specs.ts';
-import { World } from '../testing/world.ts';
 
 function worldOf(spec: ServiceSpec, nodes = 1, behaviour = {}) {
   const world = new World();

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
+import { World } from '../../../test/support/control/world.ts';
 import type { Cluster, Node, NodeId } from '../../model/index.ts';
-import { World } from '../testing/world.ts';
 
 const DAY = 24 * 3_600;
 

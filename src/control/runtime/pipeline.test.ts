@@ -1,12 +1,13 @@
 import { describe, expect, test } from 'vitest';
-import { assert, SeededRandom } from '../../base/index.ts';
+import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
+import { toImage, toReplicas, web } from '../../../test/support/control/specs.ts';
+import { World } from '../../../test/support/control/world.ts';
+import { cluster } from '../../../test/support/store/fixtures.ts';
+import { assert } from '../../base/index.ts';
 import { sizeOf } from '../../store/index.ts';
-import { cluster } from '../../store/testing.ts';
-import type { Loop, Quarantined } from './loop.ts';
 import { serviceLoops } from '../loops.ts';
+import type { Loop, Quarantined } from './loop.ts';
 import { pipeline } from './pipeline.ts';
-import { toImage, toReplicas, web } from '../testing/specs.ts';
-import { World } from '../testing/world.ts';
 import { QUARANTINE_MS } from './worklist.ts';
 
 test('a spec that is accepted between decision and commit drops what was decided on the old one', () => {

@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { AssertionFailed, SeededRandom } from '../../base/index.ts';
+import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
+import { type ClusterInput, cluster } from '../../../test/support/store/fixtures.ts';
+import { AssertionFailed } from '../../base/index.ts';
 import type { Changed, Transaction, View } from '../../store/index.ts';
-import { type ClusterInput, cluster } from '../../store/testing.ts';
 import { allocateLoop } from '../allocator/index.ts';
 import { enforceLoop } from '../enforcer/index.ts';
 import { globalLoop } from '../global/index.ts';

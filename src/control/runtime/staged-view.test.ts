@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
+import { web } from '../../../test/support/control/specs.ts';
+import { World } from '../../../test/support/control/world.ts';
 import { assert } from '../../base/index.ts';
 import type { Task } from '../../model/index.ts';
 import { MAX_CHANGES, type Transaction } from '../../store/index.ts';
 import { createTask, desire, replaceTask, specUnchanged } from '../tasks/index.ts';
-import { web } from '../testing/specs.ts';
-import { World } from '../testing/world.ts';
 import { StagedView } from './staged-view.ts';
 
 function fixture() {

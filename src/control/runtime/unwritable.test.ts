@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { job, toReplicas, web } from '../../../test/support/control/specs.ts';
+import { World } from '../../../test/support/control/world.ts';
 import type { Transaction } from '../../store/index.ts';
-import { job, toReplicas, web } from '../testing/specs.ts';
-import { World } from '../testing/world.ts';
 import { QUARANTINE_MS } from './worklist.ts';
 
 const createsTasks = ({ changes }: Transaction) =>

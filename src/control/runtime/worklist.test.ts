@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { SeededRandom } from '../../base/index.ts';
+import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
 import type { Transaction } from '../../store/index.ts';
 import { Deadlines } from './deadlines.ts';
 import { MAX_OBJECTS_PER_ACT, type Quarantined } from './loop.ts';

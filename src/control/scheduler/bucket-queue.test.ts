@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { cluster } from '../../store/testing.ts';
-import { Candidate } from './candidate.ts';
+import { cluster } from '../../../test/support/store/fixtures.ts';
 import { Ladder } from './bucket-queue.ts';
+import { Candidate } from './candidate.ts';
 import { Touched } from './changed-nodes.ts';
 
 function nodes(...tasks: readonly number[]): Candidate[] {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { cluster } from '../../../test/support/store/fixtures.ts';
 import { assert } from '../../base/index.ts';
-import { cluster } from '../../store/testing.ts';
 import { Candidate, FAILURE_MEMORY_MS } from './candidate.ts';
 
 const NOW = 1_000_000;

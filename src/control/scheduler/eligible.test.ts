@@ -1,11 +1,11 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { cluster, nodeObject } from '../../../test/support/store/fixtures.ts';
 import { assert } from '../../base/index.ts';
 import type { Node, NodeId, TaskId } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
-import { cluster, nodeObject } from '../../store/testing.ts';
-import { Books } from './node-set.ts';
 import { isEligible } from './filters.ts';
+import { Books } from './node-set.ts';
 import { requestOf } from './request.ts';
 
 const inZone = {

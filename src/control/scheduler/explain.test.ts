@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { web } from '../../../test/support/control/specs.ts';
+import { World } from '../../../test/support/control/world.ts';
 import type { Node, Service } from '../../model/index.ts';
-import { web } from '../testing/specs.ts';
-import { World } from '../testing/world.ts';
 import { explainNode } from './explain.ts';
 
 const port = { TargetPort: 80, PublishedPort: 8080, PublishMode: 'host' } as const;

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { nodeObject } from '../../../test/support/store/fixtures.ts';
 import type { Node } from '../../model/index.ts';
-import { nodeObject } from '../../store/testing.ts';
 import { Candidate, type Holding } from './candidate.ts';
 import type { Request } from './request.ts';
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { cluster, taskObject } from '../../../test/support/store/fixtures.ts';
 import { assert } from '../../base/index.ts';
 import type { Task } from '../../model/index.ts';
-import { cluster, taskObject } from '../../store/testing.ts';
 import { Group } from './group.ts';
 import { requestOf } from './request.ts';
 

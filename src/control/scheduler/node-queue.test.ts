@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { booksOf, NOW, rank } from '../../../test/support/control/scheduler.ts';
 import { NodeQueue } from './node-queue.ts';
 import { requestKey } from './request.ts';
-import { booksOf, NOW, rank } from './testing.ts';
 
 const node = fc.record({ own: fc.nat(3), others: fc.nat(4), failures: fc.constantFrom(0, 1, 5, 6) });
 

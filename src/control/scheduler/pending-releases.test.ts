@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
+import { toImage, web } from '../../../test/support/control/specs.ts';
+import { World } from '../../../test/support/control/world.ts';
 import type { Task, TaskId } from '../../model/index.ts';
 import type { Transaction } from '../../store/index.ts';
-import { toImage, web } from '../testing/specs.ts';
-import { World } from '../testing/world.ts';
 
 const FULL = { Resources: { Reservations: { NanoCPUs: 1e9 } } };
 

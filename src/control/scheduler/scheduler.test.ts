@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { globalWeb, toReplicas, web } from '../../../test/support/control/specs.ts';
+import { World } from '../../../test/support/control/world.ts';
 import type { Node, NodeId, ServiceSpec, Task } from '../../model/index.ts';
-import { globalWeb, toReplicas, web } from '../testing/specs.ts';
-import { World } from '../testing/world.ts';
 import { explainNode } from './explain.ts';
 
 const MIB = 2 ** 20;

@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { booksOf, NOW, rank } from '../../../test/support/control/scheduler.ts';
 import { assert } from '../../base/index.ts';
-import { FewChooser } from './small-group.ts';
 import { NodeQueue } from './node-queue.ts';
 import { requestKey } from './request.ts';
-import { booksOf, NOW, rank } from './testing.ts';
+import { FewChooser } from './small-group.ts';
 
 const node = fc.record({ own: fc.nat(2), others: fc.nat(4), failures: fc.constantFrom(0, 1, 5, 6) });
 

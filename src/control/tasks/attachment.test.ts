@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { World } from '../../../test/support/control/world.ts';
 import { ADDRESS_REST_MS, type NodeId, type TaskId } from '../../model/index.ts';
-import { World } from '../testing/world.ts';
 import { attach, describe, detach } from './attachment.ts';
 
 function setUp(Attachable = true) {

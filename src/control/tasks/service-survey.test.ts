@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { cluster, type TaskInput } from '../../../test/support/store/fixtures.ts';
 import { assert } from '../../base/index.ts';
 import type { ServiceId, Task } from '../../model/index.ts';
-import { cluster, type TaskInput } from '../../store/testing.ts';
 import { ServiceSurvey } from './service-survey.ts';
 
 type Tasks = readonly TaskInput[];

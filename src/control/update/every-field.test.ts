@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
+import { World } from '../../../test/support/control/world.ts';
 import { acceptServiceSpec, type ServiceSpec, serviceSpecSchema } from '../../model/index.ts';
-import { World } from '../testing/world.ts';
 
 /** What a schema says of a field, as its builders write it. */
 interface Facts {

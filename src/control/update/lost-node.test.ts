@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { globalWeb, toImage } from '../testing/specs.ts';
-import { World } from '../testing/world.ts';
+import { globalWeb, toImage } from '../../../test/support/control/specs.ts';
+import { World } from '../../../test/support/control/world.ts';
 
 test.each([
   'seen',

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { seconds, toImageWith, web } from '../../../test/support/control/specs.ts';
+import { World } from '../../../test/support/control/world.ts';
 import type { NodeId, ServiceId } from '../../model/index.ts';
-import { seconds, toImageWith, web } from '../testing/specs.ts';
-import { World } from '../testing/world.ts';
 
 function running(replicas: number, more = {}) {
   const world = new World();

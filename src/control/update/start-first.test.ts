@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
+import { settledWorld } from '../../../test/support/control/settled.ts';
+import { globalWeb, seconds, toImage, toImageWith, web } from '../../../test/support/control/specs.ts';
+import { World } from '../../../test/support/control/world.ts';
 import type { Task } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { takeAll } from '../runtime/steps.ts';
-import { settledWorld } from '../testing/settled.ts';
-import { globalWeb, seconds, toImage, toImageWith, web } from '../testing/specs.ts';
-import { World } from '../testing/world.ts';
 import { updateLoop } from './loop.ts';
 
 test('start-first: the old task stops when the new one runs', () => {

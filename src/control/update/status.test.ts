@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
+import { settledWorld } from '../../../test/support/control/settled.ts';
+import { seconds, toImage, toImageWith, web } from '../../../test/support/control/specs.ts';
+import { World } from '../../../test/support/control/world.ts';
 import { assert } from '../../base/index.ts';
 import type { UpdateConfig } from '../../model/index.ts';
-import { settledWorld } from '../testing/settled.ts';
-import { seconds, toImage, toImageWith, web } from '../testing/specs.ts';
-import { World } from '../testing/world.ts';
 
 describe('the states of an update and their words', () => {
   /** What `UpdateStatus` said, in order, while a service of two went to an image and back. */

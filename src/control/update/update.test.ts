@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
+import { only } from '../../../test/support/control/drain-scenario.ts';
+import { settledWorld } from '../../../test/support/control/settled.ts';
+import { globalWeb, seconds, toImage, toImageWith, toReplicas, web } from '../../../test/support/control/specs.ts';
+import { World } from '../../../test/support/control/world.ts';
 import type { NodeId, ServiceSpec, Task } from '../../model/index.ts';
-import { only } from '../testing/drain-scenario.ts';
-import { settledWorld } from '../testing/settled.ts';
-import { globalWeb, seconds, toImage, toImageWith, toReplicas, web } from '../testing/specs.ts';
-import { World } from '../testing/world.ts';
 
 test('stop-first, one by one', () => {
   const { world, ID } = settledWorld(2);

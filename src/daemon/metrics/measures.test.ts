@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { cluster, taskObject } from '../../../test/support/store/fixtures.ts';
 import type { Task } from '../../model/index.ts';
 import type { Changed } from '../../store/index.ts';
-import { cluster, taskObject } from '../../store/testing.ts';
 import type { Histogram } from './histogram.ts';
 import { Measures } from './measures.ts';
 import { SyncWatch } from './sync-watch.ts';

@@ -1,8 +1,8 @@
 import { readFile } from 'node:fs/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { ownPlace } from '../../../test/support/node/listen-address.ts';
+import { initAt, joinAs, TestNodes } from '../../../test/support/node/nodes.ts';
 import type { SwarmNode } from '../../node/lifecycle/swarm-node.ts';
-import { initAt, joinAs, TestNodes } from '../../node/testing/nodes.ts';
-import { ownPlace } from '../../node/testing/place.ts';
 import { createLog } from '../log.ts';
 import { Measures } from './measures.ts';
 import { DaemonWatch } from './watch.ts';

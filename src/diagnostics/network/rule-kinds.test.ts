@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ManualClock } from '../../base/index.ts';
+import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import type { Run } from './inspect.ts';
 import { examineRuleKinds, NO_HOLDS_MS, tproxyProbe } from './rule-kinds.ts';
 

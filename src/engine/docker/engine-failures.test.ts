@@ -1,8 +1,8 @@
 import type { ServerResponse } from 'node:http';
 import { afterEach, describe, expect, test } from 'vitest';
+import { answerJson, type StubCall, StubEngine } from '../../../test/support/engine/docker/stub-engine.ts';
 import type { ContainerId } from '../../model/index.ts';
 import { type Deadlines, DockerEngine } from './index.ts';
-import { answerJson, type StubCall, StubEngine } from './testing/stub-engine.ts';
 
 const id = 'c'.repeat(64) as ContainerId;
 /** Long enough for a busy machine to answer, short enough to wait for, ms. */

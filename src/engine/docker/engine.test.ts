@@ -1,10 +1,15 @@
 import { afterEach, describe, expect, test } from 'vitest';
+import {
+  answerJson,
+  StubEngine,
+  type StubHandler,
+  type StubOptions,
+} from '../../../test/support/engine/docker/stub-engine.ts';
 import type { ContainerId } from '../../model/index.ts';
 import type { ContainerEvent } from '../port/container.ts';
 import { EngineConnection, MAX_REQUESTS_IN_FLIGHT } from './connection.ts';
 import type { Deadlines } from './engine.ts';
 import { DockerEngine } from './engine.ts';
-import { answerJson, StubEngine, type StubHandler, type StubOptions } from './testing/stub-engine.ts';
 
 let stub: StubEngine | undefined;
 afterEach(() => stub?.stop());

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { labOf } from '../../../test/support/lab/plan.ts';
 import { hostCommand, hostConfiguration } from './daemon.ts';
-import { labOf } from './testing.ts';
 
 const lab = labOf(1, { cpus: 2, memoryBytes: 1024 });
 const host = lab.hosts[1] ?? { name: '', role: 'worker' };

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
+import { labOf } from '../../../test/support/lab/plan.ts';
 import { decodeLab, encodeLab, hostOf, hostsOf, isWished, parseSize, requireName } from './lab.ts';
-import { labOf } from './testing.ts';
 
 describe('hosts', () => {
   test('managers come first, names that are given before node and a number', () => {

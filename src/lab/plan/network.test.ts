@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { labOf } from '../../../test/support/lab/plan.ts';
 import { isNamespaceOf } from './names.ts';
 import { type Batch, cableBatch, networkPlan, partitionBatch, removalPlan } from './network.ts';
-import { labOf } from './testing.ts';
 
 const lab = labOf(1);
 const shown = ({ program, namespace, text }: Batch) => `${program} in ${namespace ?? 'the machine'}:\n${text}`;

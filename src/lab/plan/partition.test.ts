@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { labOf } from '../../../test/support/lab/plan.ts';
 import { parseGroups, partedPairs, partitionText } from './partition.ts';
-import { labOf } from './testing.ts';
 
 const lab = labOf(3);
 const pairs = (words: string, isOneWay = false) =>

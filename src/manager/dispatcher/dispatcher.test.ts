@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
+import { change, description, FakeAgent, node, onNode1, setUp } from '../../../test/support/manager/dispatcher.ts';
+import { settle } from '../../../test/support/replication/fixtures.ts';
+import { nodeObject, put, taskObject, write } from '../../../test/support/store/fixtures.ts';
 import type { NodeId, Service, Task } from '../../model/index.ts';
-import { settle } from '../../replication/testing.ts';
 import { memoryPair } from '../../rpc/index.ts';
 import { storeError } from '../../store/index.ts';
-import { nodeObject, put, taskObject, write } from '../../store/testing.ts';
-import { change, description, FakeAgent, node, onNode1, setUp } from './testing.ts';
 
 test('a session begins with all that the node should run: from assigned on, each template once', async () => {
   const { connect, store } = setUp(onNode1);

@@ -1,11 +1,11 @@
 import { expect, test, vi } from 'vitest';
-import { SeededRandom } from '../../base/index.ts';
+import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
+import { clusterWithRoot } from '../../../test/support/ca/fixtures.ts';
+import { description, node, setUp } from '../../../test/support/manager/dispatcher.ts';
+import { settle } from '../../../test/support/replication/fixtures.ts';
+import { write } from '../../../test/support/store/fixtures.ts';
 import { certificateFacts, newSigningRequest } from '../../ca/index.ts';
-import { clusterWithRoot } from '../../ca/testing.ts';
-import { settle } from '../../replication/testing.ts';
 import type { AgentMessage } from '../../rpc/index.ts';
-import { write } from '../../store/testing.ts';
-import { description, node, setUp } from '../dispatcher/testing.ts';
 import { Admission } from './admission.ts';
 
 type Join = Extract<AgentMessage, { kind: 'join' }>;

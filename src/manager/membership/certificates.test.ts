@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
+import { clusterWithRoot, member } from '../../../test/support/ca/fixtures.ts';
+import { node, setUp } from '../../../test/support/manager/dispatcher.ts';
+import { put, write } from '../../../test/support/store/fixtures.ts';
 import { certificateFacts, newSigningRequest } from '../../ca/index.ts';
-import { clusterWithRoot, member } from '../../ca/testing.ts';
 import type { NodeId } from '../../model/index.ts';
-import { put, write } from '../../store/testing.ts';
-import { node, setUp } from '../dispatcher/testing.ts';
 import { Certificates } from './certificates.ts';
 
 async function worker() {

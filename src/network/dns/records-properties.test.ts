@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { ManualClock } from '../../base/index.ts';
+import { ManualClock } from '../../../test/support/base/manual-clock.ts';
+import { asked } from '../../../test/support/network/dns.ts';
 import {
   type NetworkFact,
   type NetworkId,
@@ -10,7 +11,6 @@ import {
   type TaskId,
 } from '../../model/index.ts';
 import { Resolver } from './resolver.ts';
-import { asked } from './testing.ts';
 
 const nodeId = 'here' as NodeId;
 const networks = ['1', '2'] as NetworkId[];

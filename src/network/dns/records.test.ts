@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { ManualClock } from '../../base/index.ts';
+import { ManualClock } from '../../../test/support/base/manual-clock.ts';
+import { asked } from '../../../test/support/network/dns.ts';
 import {
   type NetworkFact,
   type NetworkId,
@@ -12,7 +13,6 @@ import {
 } from '../../model/index.ts';
 import { Names } from './records.ts';
 import { Resolver } from './resolver.ts';
-import { asked } from './testing.ts';
 
 const front = 'front' as NetworkId;
 const back = 'back' as NetworkId;

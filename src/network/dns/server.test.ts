@@ -3,11 +3,11 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { decode, encode, type Packet } from 'dns-packet';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { ManualClock } from '../../base/index.ts';
+import { ManualClock } from '../../../test/support/base/manual-clock.ts';
+import { unusedPort } from '../../../test/support/network/ports.ts';
 import type { NetworkFact, NetworkId, NodeId, ServiceId, TaskId } from '../../model/index.ts';
-import { unusedPort } from '../ports/testing.ts';
-import { NameServer } from './server.ts';
 import { Resolver } from './resolver.ts';
+import { NameServer } from './server.ts';
 
 const Network = 'demo' as NetworkId;
 const NodeID = 'here' as NodeId;

@@ -2,7 +2,7 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { encode } from 'dns-packet';
 import { expect, test } from 'vitest';
-import { ManualClock } from '../../base/index.ts';
+import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { Forwarder } from './forwarder.ts';
 
 test('a name server to which there is no way is passed over', async () => {

@@ -1,8 +1,8 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { ManualClock } from '../../base/index.ts';
+import { ManualClock } from '../../../test/support/base/manual-clock.ts';
+import { demoNetwork, knownNetworks } from '../../../test/support/network/plan.ts';
 import { type NodePlan, planNode } from '../plan/plan.ts';
-import { demoNetwork, knownNetworks } from '../plan/testing.ts';
 import { tunnelAddress } from '../plan/wireguard.ts';
 import { Patrol } from './drift-poller.ts';
 import { settingsOf } from './read-state.ts';

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
+import { demoNetwork, knownNetworks } from '../../../test/support/network/plan.ts';
 import type { Item } from '../plan/items.ts';
 import { planNode } from '../plan/plan.ts';
 import { FAMILIES } from '../plan/rules.ts';
-import { demoNetwork, knownNetworks } from '../plan/testing.ts';
 import { NetworkKernel } from './kernel.ts';
 
 test('a task whose namespace comes while a change is made is linked by the next one', async () => {

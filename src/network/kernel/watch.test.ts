@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { ManualClock } from '../../base/index.ts';
+import { ManualClock } from '../../../test/support/base/manual-clock.ts';
+import { demoNetwork, knownNetworks } from '../../../test/support/network/plan.ts';
 import type { TaskId } from '../../model/index.ts';
 import { planNode } from '../plan/plan.ts';
-import { demoNetwork, knownNetworks } from '../plan/testing.ts';
 import { KernelWatch } from './watch.ts';
 
 const plan = planNode(knownNetworks(demoNetwork()));

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { demoNetwork, knownNetworks } from '../../../test/support/network/plan.ts';
 import type { NetworkId } from '../../model/index.ts';
 import { endedConnections } from './conntrack.ts';
-import { demoNetwork, knownNetworks } from './testing.ts';
 
 const remote = [{ addresses: ['10.0.1.4/24', 'fd00::4/64'], node: '192.0.2.2', gateway: ['10.0.1.1/24'] }];
 

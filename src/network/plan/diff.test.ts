@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
+import { demoNetwork, knownNetworks, taskId } from '../../../test/support/network/plan.ts';
 import type { TaskId } from '../../model/index.ts';
 import { differences, type NodeState } from './diff.ts';
 import type { Item } from './items.ts';
 import { MACHINE, portOf } from './names.ts';
 import { type NodePlan, planNode } from './plan.ts';
-import { demoNetwork, knownNetworks, taskId } from './testing.ts';
 
 const SANDBOX = 'r-net-demo';
 const isSandbox = (name: string) => name.startsWith('r-net-');

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
+import { demoNetwork, knownNetworks } from '../../../test/support/network/plan.ts';
 import { differences } from './diff.ts';
 import { handedLink, rulesFor } from './engine-link.ts';
 import { MACHINE } from './names.ts';
 import { planNode } from './plan.ts';
-import { demoNetwork, knownNetworks } from './testing.ts';
 
 const known = knownNetworks(demoNetwork());
 

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
+import { demoNetwork, knownNetworks, taskId } from '../../../test/support/network/plan.ts';
 import type { NetworkId } from '../../model/index.ts';
 import { textOf } from './items.ts';
 import { MACHINE } from './names.ts';
 import { type NodePlan, planNode } from './plan.ts';
-import { demoNetwork, knownNetworks, taskId } from './testing.ts';
 
 const textsOf = (plan: NodePlan) =>
   Object.fromEntries([...plan].map(([namespace, items]) => [namespace || 'machine', items.map(textOf)]));

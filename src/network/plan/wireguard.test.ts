@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
+import { demoNetwork, knownNetworks } from '../../../test/support/network/plan.ts';
+import type { KnownNetworks, OwnTunnel } from './desired-state.ts';
 import { differences } from './diff.ts';
 import { textOf } from './items.ts';
-import type { KnownNetworks, OwnTunnel } from './desired-state.ts';
 import { planNode } from './plan.ts';
-import { demoNetwork, knownNetworks } from './testing.ts';
 import { tunnelAddress, tunnelsOf } from './wireguard.ts';
 
 const keyOf = (letter: string) => `${letter.repeat(42)}A=`;

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { demoNetwork, knownNetworks } from '../../../test/support/network/plan.ts';
 import type { PublishedPort } from '../plan/desired-state.ts';
-import { demoNetwork, knownNetworks } from '../plan/testing.ts';
 import { ClusterPorts } from './ingress-ports.ts';
 import { PortClaims } from './reservations.ts';
 

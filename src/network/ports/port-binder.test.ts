@@ -5,9 +5,9 @@ import { connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, onTestFinished, test } from 'vitest';
-import { ManualClock } from '../../base/index.ts';
+import { ManualClock } from '../../../test/support/base/manual-clock.ts';
+import { unusedPort } from '../../../test/support/network/ports.ts';
 import { freePort, PortHolder } from './port-binder.ts';
-import { unusedPort } from './testing.ts';
 
 const ports = new PortHolder(new ManualClock());
 afterEach(() => ports.close());

@@ -3,10 +3,10 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterEach, expect, onTestFinished, test } from 'vitest';
-import { ManualClock } from '../../base/index.ts';
+import { ManualClock } from '../../../test/support/base/manual-clock.ts';
+import { unusedPort } from '../../../test/support/network/ports.ts';
 import type { Place } from './backends.ts';
 import { PortHolder } from './port-binder.ts';
-import { unusedPort } from './testing.ts';
 
 const clock = new ManualClock();
 const ports = new PortHolder(clock);

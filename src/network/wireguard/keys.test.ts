@@ -2,7 +2,7 @@ import { mkdtemp, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { ManualClock } from '../../base/index.ts';
+import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { isTunnelPublicKey } from '../../model/index.ts';
 import { type HeldKey, LIFE_MS, nextTurn, OVERLAP_MS, sendingKey, TunnelKeys } from './keys.ts';
 

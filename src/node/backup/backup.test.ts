@@ -2,9 +2,9 @@ import { createWriteStream, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { ownPlace } from '../../../test/support/node/listen-address.ts';
+import { initAt, joinAs, TestNodes } from '../../../test/support/node/nodes.ts';
 import { systemRandom, wallClock } from '../../daemon/system.ts';
-import { initAt, joinAs, TestNodes } from '../testing/nodes.ts';
-import { ownPlace } from '../testing/place.ts';
 import { backupPort, readBackup, restoreBackup } from './backup.ts';
 
 const { signal } = new AbortController();

@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest';
-import { ManualClock, SeededRandom } from '../../base/index.ts';
+import { ManualClock } from '../../../test/support/base/manual-clock.ts';
+import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
+import { clusterWithRoot, DAY, member } from '../../../test/support/ca/fixtures.ts';
 import { certificateFacts, certify, renewalTime } from '../../ca/index.ts';
-import { clusterWithRoot, DAY, member } from '../../ca/testing.ts';
 import { createLog } from '../../daemon/log.ts';
 import type { NodeRole } from '../../model/index.ts';
 import { rpcError } from '../../rpc/index.ts';

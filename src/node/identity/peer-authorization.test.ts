@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { clusterWithRoot, DAY, member } from '../../../test/support/ca/fixtures.ts';
 import { certificateFacts } from '../../ca/index.ts';
-import { clusterWithRoot, DAY, member } from '../../ca/testing.ts';
 import type { Cluster, Node, NodeId, NodeRole } from '../../model/index.ts';
 import { judgeAsNode, type Knowledge } from './peer-authorization.ts';
 

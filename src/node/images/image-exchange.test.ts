@@ -1,10 +1,10 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { SimulatedEngine } from '../../../test/support/engine/simulated/index.ts';
+import { idOf, tlsCluster } from '../../../test/support/rpc/tls-cluster.ts';
 import { createLog } from '../../daemon/log.ts';
 import { systemClock } from '../../daemon/system.ts';
 import { engineError, type Fetched } from '../../engine/index.ts';
-import { SimulatedEngine } from '../../engine/simulated/index.ts';
 import type { Task, TaskTemplate } from '../../model/index.ts';
-import { idOf, tlsCluster } from '../../rpc/testing/tls-cluster.ts';
 import { fetchImage, serveImages, type TaskKeeper } from './image-exchange.ts';
 import { notBrought } from './image-search.ts';
 

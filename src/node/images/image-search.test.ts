@@ -1,9 +1,9 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { ManualClock } from '../../base/index.ts';
-import { archiveOf, member, membersOf, savedByDocker } from '../../engine/embedded/images/testing/archive.ts';
+import { ManualClock } from '../../../test/support/base/manual-clock.ts';
+import { archiveOf, member, membersOf, savedByDocker } from '../../../test/support/engine/embedded/images/archive.ts';
+import { idOf, tlsCluster } from '../../../test/support/rpc/tls-cluster.ts';
 import type { EngineImage } from '../../engine/index.ts';
 import { imageById, imageHeld, nodeRole, rpcError } from '../../rpc/index.ts';
-import { idOf, tlsCluster } from '../../rpc/testing/tls-cluster.ts';
 import { ImageSearch, MISS_MEMORY_MS, SHUN_FACTOR, SILENCE_MS } from './image-search.ts';
 
 const { archive, id } = savedByDocker(['made-there:1'], [archiveOf([member('true')])]);

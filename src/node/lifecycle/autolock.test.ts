@@ -1,12 +1,12 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { ownPlace } from '../../../test/support/node/listen-address.ts';
+import { change, initAt, joinAs, TestNodes } from '../../../test/support/node/nodes.ts';
+import { put, serviceObject } from '../../../test/support/store/fixtures.ts';
 import { createUnlockKey, readKeyFile } from '../../ca/index.ts';
 import { systemRandom } from '../../daemon/system.ts';
 import type { NodeId } from '../../model/index.ts';
-import { put, serviceObject } from '../../store/testing.ts';
-import { change, initAt, joinAs, TestNodes } from '../testing/nodes.ts';
-import { ownPlace } from '../testing/place.ts';
 import type { SwarmNode } from './swarm-node.ts';
 
 const { signal } = new AbortController();

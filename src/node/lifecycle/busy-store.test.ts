@@ -1,10 +1,10 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { ownPlace } from '../../../test/support/node/listen-address.ts';
+import { initAt, joinAs, TestNodes } from '../../../test/support/node/nodes.ts';
+import { put, serviceObject } from '../../../test/support/store/fixtures.ts';
 import { Measures } from '../../daemon/metrics/measures.ts';
 import { wallClock } from '../../daemon/system.ts';
 import type { NodeId } from '../../model/index.ts';
-import { put, serviceObject } from '../../store/testing.ts';
-import { initAt, joinAs, TestNodes } from '../testing/nodes.ts';
-import { ownPlace } from '../testing/place.ts';
 import type { SwarmNode } from './swarm-node.ts';
 
 /** Longer than an election takes, shorter than what a leader may be silent for. */

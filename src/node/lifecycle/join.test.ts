@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { ManualClock, SeededRandom } from '../../base/index.ts';
+import { ManualClock } from '../../../test/support/base/manual-clock.ts';
+import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
 import { createJoinToken } from '../../ca/index.ts';
 import type { NodeId } from '../../model/index.ts';
 import { type AgentMessage, type ManagerMessage, memoryTransport, rpcError } from '../../rpc/index.ts';

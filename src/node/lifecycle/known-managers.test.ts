@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { SeededRandom } from '../../base/index.ts';
+import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
 import type { NodeId } from '../../model/index.ts';
 import { KnownManagers } from './known-managers.ts';
 

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { ManualClock } from '../../base/index.ts';
+import { ManualClock } from '../../../test/support/base/manual-clock.ts';
+import { cluster, clusterObject, nodeObject, put, write } from '../../../test/support/store/fixtures.ts';
 import type { NodeId } from '../../model/index.ts';
 import { Store } from '../../store/index.ts';
-import { cluster, clusterObject, nodeObject, put, write } from '../../store/testing.ts';
 import { disconnectLost, followLevel, newestState } from './manager-component.ts';
 import type { Member } from './member-file.ts';
 

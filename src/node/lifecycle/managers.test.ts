@@ -3,11 +3,11 @@ import { cp, readdir, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { ownPlace } from '../../../test/support/node/listen-address.ts';
+import { change, initAt, joinAs, TestNodes } from '../../../test/support/node/nodes.ts';
+import { put, serviceObject } from '../../../test/support/store/fixtures.ts';
 import { wallClock } from '../../daemon/system.ts';
 import type { NodeId, NodeRole } from '../../model/index.ts';
-import { put, serviceObject } from '../../store/testing.ts';
-import { change, initAt, joinAs, TestNodes } from '../testing/nodes.ts';
-import { ownPlace } from '../testing/place.ts';
 import type { SwarmNode } from './swarm-node.ts';
 
 const { signal } = new AbortController();

@@ -2,9 +2,9 @@ import { mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promise
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { ownPlace } from '../../../test/support/node/listen-address.ts';
+import { initAt, TestNodes } from '../../../test/support/node/nodes.ts';
 import type { NodeId, NodeRole } from '../../model/index.ts';
-import { initAt, TestNodes } from '../testing/nodes.ts';
-import { ownPlace } from '../testing/place.ts';
 import { type Member, writeMember } from './member-file.ts';
 import { requireKnownLevel, requireSameEngine } from './preflight.ts';
 import { SwarmDirectory } from './swarm-directory.ts';

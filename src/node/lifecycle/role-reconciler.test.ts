@@ -1,9 +1,10 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { ManualClock, SeededRandom } from '../../base/index.ts';
+import { ManualClock } from '../../../test/support/base/manual-clock.ts';
+import { SeededRandom } from '../../../test/support/base/seeded-random.ts';
+import { cluster, nodeObject, put, write } from '../../../test/support/store/fixtures.ts';
 import type { NodeId, NodeRole } from '../../model/index.ts';
 import { nodeRole } from '../../rpc/index.ts';
-import { cluster, nodeObject, put, write } from '../../store/testing.ts';
 import { KnownManagers } from './known-managers.ts';
 import type { ManagerPart } from './manager-component.ts';
 import type { Member } from './member-file.ts';

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
+import { cluster, nodeObject, put, write } from '../../../test/support/store/fixtures.ts';
 import { isRetryable } from '../../base/index.ts';
 import type { NodeId, NodeRole } from '../../model/index.ts';
 import { replicationError } from '../../replication/index.ts';
 import type { Peers } from '../../rpc/index.ts';
-import { cluster, nodeObject, put, write } from '../../store/testing.ts';
 import { confirmedRole, isManagerNow } from './role-requests.ts';
 
 /** A manager whose state says `before` of the node, and `after` once the leader has answered; without that it has no leader. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ManualClock } from '../../base/index.ts';
+import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { networkError } from '../../network/index.ts';
 import { rpcError } from '../../rpc/index.ts';
 import { walError } from '../../wal/index.ts';

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
+import { TestCluster } from '../../../test/support/replication/driver.ts';
+import { settle } from '../../../test/support/replication/fixtures.ts';
+import { nodeObject, put } from '../../../test/support/store/fixtures.ts';
+import { SimulatedDisk } from '../../../test/support/wal/simulated/index.ts';
 import { type Entry, encodeEntry } from '../../store/index.ts';
-import { nodeObject, put } from '../../store/testing.ts';
-import { SimulatedDisk } from '../../wal/simulated/index.ts';
-import { settle } from '../testing.ts';
 import { encodeMessage } from './message-codec.ts';
 import { ARRIVAL_PATIENCE_MS } from './snapshot-receiver.ts';
-import { TestCluster } from './testing.ts';
 
 const entry = (number: number, text = ''): Uint8Array => {
   const made: Entry = {

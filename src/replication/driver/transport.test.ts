@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { memoryCluster } from '../../../test/support/rpc/cluster.ts';
+import { arrived } from '../../../test/support/rpc/sample-methods.ts';
 import type { NodeId } from '../../model/index.ts';
-import { memoryCluster } from '../../rpc/testing/cluster.ts';
-import { arrived } from '../../rpc/testing/sample-methods.ts';
 import { peerTransport } from './transport.ts';
 
 /** Two managers and a worker; what each member hears is noted as text. */

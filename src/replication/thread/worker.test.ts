@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ManualClock } from '../../base/index.ts';
+import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { DiskPatience } from './worker.ts';
 
 test('a slow write ends the patience with the disk for a second', () => {

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
+import { cluster, nodeObject, put, serviceObject, taskObject, write } from '../../../test/support/store/fixtures.ts';
 import type { ConfigId, NodeId, TaskId } from '../../model/index.ts';
 import type { Change, Entry } from '../change.ts';
+import { Store } from '../store.ts';
 import { decodeEntry, encodeEntry, encodeTransaction, MAX_ENTRY_BYTES, splitTransaction } from './entry.ts';
 import { snapshotSlices } from './snapshot.ts';
-import { Store } from '../store.ts';
-import { cluster, nodeObject, put, serviceObject, taskObject, write } from '../testing.ts';
 
 const entryOf = (...changes: Change[]): Entry => ({
   version: 1,

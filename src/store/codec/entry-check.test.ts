@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { cluster, nodeObject, put, serviceObject } from '../testing.ts';
+import { cluster, nodeObject, put, serviceObject } from '../../../test/support/store/fixtures.ts';
 import { checkEntry } from './entry-check.ts';
 
 const entryOf = (preconditions: readonly unknown[], changes: readonly unknown[]) =>

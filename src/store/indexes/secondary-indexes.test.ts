@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
+import { cluster, put, serviceObject, write } from '../../../test/support/store/fixtures.ts';
 import type { Service, ServiceSpec } from '../../model/index.ts';
 import { INGRESS } from '../../model/index.ts';
 import type { Precondition } from '../index.ts';
-import { cluster, put, serviceObject, write } from '../testing.ts';
 
 const ports = (...numbers: ReadonlyArray<readonly [number, ('ingress' | 'host')?]>): Partial<ServiceSpec> => ({
   EndpointSpec: {

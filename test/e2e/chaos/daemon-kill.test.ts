@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { SeededRandom } from '../../../src/base/index.ts';
+import { SeededRandom } from '../../support/base/seeded-random.ts';
 import { until } from '../../support/command.ts';
 import type { Daemon } from '../../support/daemon.ts';
 import { type Bed, type EngineKind, makeBed } from '../../support/engines.ts';

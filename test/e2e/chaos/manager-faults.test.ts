@@ -1,7 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type Random, SeededRandom } from '../../../src/base/index.ts';
+import type { Random } from '../../../src/base/index.ts';
 import { apiCallOk } from '../../support/api-call.ts';
+import { SeededRandom } from '../../support/base/seeded-random.ts';
 import { until } from '../../support/command.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { Registers } from '../../support/registers.ts';

@@ -1,11 +1,11 @@
 import { randomBytes } from 'node:crypto';
 import { readdir } from 'node:fs/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { SeededRandom } from '../../../src/base/index.ts';
 import { NetworkKernel, type NodePlan, planNode } from '../../../src/network/index.ts';
 import { knownNetworks, namespaceOf } from '../../../src/network/plan/build-desired-state.ts';
 import { type Item, keyOf, textOf } from '../../../src/network/plan/items.ts';
 import { ruleLines, tableOf } from '../../../src/network/plan/rules.ts';
+import { SeededRandom } from '../../support/base/seeded-random.ts';
 import { succeed } from '../../support/command.ts';
 import { nodeIdOf, RandomNetworks } from '../../support/random-networks.ts';
 

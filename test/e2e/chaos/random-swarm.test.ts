@@ -1,11 +1,11 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, onTestFailed, test, vi } from 'vitest';
-import { SeededRandom } from '../../../src/base/index.ts';
 import { addressOf, pathsOf } from '../../../src/lab/index.ts';
 import { namespaceOf } from '../../../src/lab/plan/names.ts';
 import { ownerOf } from '../../../src/node/runtime/embedded/embedded.ts';
 import { heldBy } from '../../support/actual-kernel.ts';
 import { apiCallOk } from '../../support/api-call.ts';
+import { SeededRandom } from '../../support/base/seeded-random.ts';
 import { importBusybox } from '../../support/busybox.ts';
 import { succeed } from '../../support/command.ts';
 import {

@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { foreignRoot } from '../../../src/ca/testing.ts';
+import { foreignRoot } from '../../support/ca/fixtures.ts';
 import { Daemon } from '../../support/daemon.ts';
 
 let manager: Daemon;

@@ -1,5 +1,5 @@
-import { engineSuite } from '../../../src/engine/port/suite.ts';
 import { makeDirectories, openEngine, removeDirectories } from '../../support/embedded.ts';
+import { engineSuite } from '../../support/engine/contract/suite.ts';
 
 engineSuite({
   name: 'embedded',

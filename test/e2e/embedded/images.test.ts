@@ -6,12 +6,12 @@ import { join, relative } from 'node:path';
 import { createInterface } from 'node:readline';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { SeededRandom } from '../../../src/base/index.ts';
 import { digestOf } from '../../../src/engine/embedded/images/digest.ts';
 import { DEFAULT_LAYER_LIMITS } from '../../../src/engine/embedded/images/layers/limits.ts';
 import { unpackLayer } from '../../../src/engine/embedded/images/layers/unpack.ts';
-import { archiveOf, type Member, member } from '../../../src/engine/embedded/images/testing/archive.ts';
-import { never, once, type TestStore, testStore } from '../../../src/engine/embedded/images/testing/store.ts';
+import { SeededRandom } from '../../support/base/seeded-random.ts';
+import { archiveOf, type Member, member } from '../../support/engine/embedded/images/archive.ts';
+import { never, once, type TestStore, testStore } from '../../support/engine/embedded/images/store.ts';
 import { makeProgram } from '../../support/program.ts';
 
 let store: TestStore;
@@ -178,7 +178,7 @@ test('an image that was acknowledged survives kill -9 at any moment', async () =
 /** A program that imports image after image and says each name once it is acknowledged. */
 const importer = `
   import { openImages } from './src/engine/embedded/images/index.ts';
-  import { archiveOf } from './src/engine/embedded/images/testing/archive.ts';
+  import { archiveOf } from './test/support/engine/embedded/images/archive.ts';
   const [directory, round] = process.argv.slice(2);
   const clock = { now: () => Date.now(), after: () => () => undefined };
   const log = { info() {}, warn(fields) { console.error(fields); } };

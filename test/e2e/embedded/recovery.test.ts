@@ -2,9 +2,9 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { SeededRandom } from '../../../src/base/index.ts';
 import type { EmbeddedEngine } from '../../../src/engine/embedded/index.ts';
 import type { ContainerId } from '../../../src/model/index.ts';
+import { SeededRandom } from '../../support/base/seeded-random.ts';
 import {
   busyboxImages,
   type EngineDirectories,

@@ -2,11 +2,11 @@ import { Readable } from 'node:stream';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { DockerEngine, EngineConnection, parseEngineAddress } from '../../../src/engine/docker/index.ts';
 import { onlyImage } from '../../../src/engine/embedded/images/index.ts';
-import { engineSuite } from '../../../src/engine/port/suite.ts';
 import { apiCallOk } from '../../support/api-call.ts';
 import { importImages } from '../../support/busybox.ts';
 import { run, succeed } from '../../support/command.ts';
 import { type Dockerd, requiresDockerd, startDockerd } from '../../support/dockerd.ts';
+import { engineSuite } from '../../support/engine/contract/suite.ts';
 
 const open = (dockerd: Dockerd, deadlines = {}) => {
   const connection = new EngineConnection(parseEngineAddress(`unix://${dockerd.socket}`));

@@ -5,9 +5,9 @@ import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { addressOf } from '../../../src/lab/index.ts';
 import { gatewayOf } from '../../../src/lab/plan/names.ts';
-import { unusedPort } from '../../../src/network/ports/testing.ts';
 import { succeed, until } from '../../support/command.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
+import { unusedPort } from '../../support/network/ports.ts';
 
 type Protocol = 'tcp' | 'udp';
 

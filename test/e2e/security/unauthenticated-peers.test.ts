@@ -1,7 +1,6 @@
 import { once } from 'node:events';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { issueNodeCertificate, type KeyedCertificate } from '../../../src/ca/index.ts';
-import { clusterWithRoot, DAY, foreignRoot, member } from '../../../src/ca/testing.ts';
 import type { ClusterId, NodeId, NodeRole } from '../../../src/model/index.ts';
 import {
   certificateRenew,
@@ -12,9 +11,10 @@ import {
   type StreamMethod,
 } from '../../../src/rpc/index.ts';
 import { agentSession } from '../../../src/rpc/protocol/agent-methods.ts';
-import { serving } from '../../../src/rpc/testing/tls-cluster.ts';
 import { serveAgentStreams } from '../../../src/rpc/transport/agent/stream-transport.ts';
+import { clusterWithRoot, DAY, foreignRoot, member } from '../../support/ca/fixtures.ts';
 import { Daemon } from '../../support/daemon.ts';
+import { serving } from '../../support/rpc/tls-cluster.ts';
 import { clock, daemonAs, eavesdrop, joinAs, tcpFrom, tlsFrom } from '../../support/unauthenticated-peer.ts';
 
 interface Line {

@@ -2,11 +2,11 @@ import { readFile } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import { member } from '../../../src/engine/embedded/images/testing/archive.ts';
-import { refuse, TestRegistry } from '../../../src/engine/embedded/images/testing/registry.ts';
-import { layerOf } from '../../../src/engine/embedded/images/testing/store.ts';
 import { until } from '../../support/command.ts';
 import type { Daemon } from '../../support/daemon.ts';
+import { member } from '../../support/engine/embedded/images/archive.ts';
+import { refuse, TestRegistry } from '../../support/engine/embedded/images/registry.ts';
+import { layerOf } from '../../support/engine/embedded/images/store.ts';
 import { type Bed, makeBed, untilStopped } from '../../support/engines.ts';
 import { untilRunning } from '../../support/services.ts';
 

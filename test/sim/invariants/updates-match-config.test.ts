@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { only, type Scene, scene } from '../../../src/control/testing/drain-scenario.ts';
-import { toImageWith, web } from '../../../src/control/testing/specs.ts';
 import type { Transaction } from '../../../src/store/index.ts';
+import { only, type Scene, scene } from '../../support/control/drain-scenario.ts';
+import { toImageWith, web } from '../../support/control/specs.ts';
 import type { World } from '../world/world.ts';
 import { updatesAsAsked } from './updates-match-config.ts';
 

@@ -1,4 +1,5 @@
-import { type Random, SeededRandom } from '../../../src/base/index.ts';
+import type { Random } from '../../../src/base/index.ts';
+import { SeededRandom } from '../../support/base/seeded-random.ts';
 
 /**
  * A stream of chance of its own for each purpose: a fault less in a shrunk run must not change what the network does elsewhere.

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { SeededRandom } from '../../../src/base/index.ts';
+import { SeededRandom } from '../../support/base/seeded-random.ts';
 import { drive } from './driver.ts';
 import { Process } from './process.ts';
 import { Timeline } from './timeline.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { Store } from '../../../src/store/index.ts';
-import { cluster } from '../../../src/store/testing.ts';
+import { cluster } from '../../support/store/fixtures.ts';
 import { ABSENT, Ledger } from './ledger.ts';
 import { REQUEST_LABEL } from './service-spec.ts';
 

@@ -1,10 +1,10 @@
-import { MemoryTaskFiles } from '../../../src/agent/index.ts';
 import type { Instant, Random } from '../../../src/base/index.ts';
 import type { ContainerEvent } from '../../../src/engine/index.ts';
-import { SimulatedEngine } from '../../../src/engine/simulated/index.ts';
 import type { NetworkFact, NodeId, NodeRole } from '../../../src/model/index.ts';
 import type { SyncPoint } from '../../../src/wal/index.ts';
-import { SimulatedDisk } from '../../../src/wal/simulated/index.ts';
+import { MemoryTaskFiles } from '../../support/agent/memory-task-files.ts';
+import { SimulatedEngine } from '../../support/engine/simulated/index.ts';
+import { SimulatedDisk } from '../../support/wal/simulated/index.ts';
 import { clockOf, type Micros, Process, type Timeline, WALL_START } from '../virtual/index.ts';
 import { AgentFile } from './agent-disk.ts';
 import { Balancers } from './balancers.ts';

@@ -1,5 +1,5 @@
 import type { ContainerCreate } from '../../../src/engine/index.ts';
-import type { ContainerBehaviour, SimulatedEngine } from '../../../src/engine/simulated/index.ts';
+import type { ContainerBehaviour, SimulatedEngine } from '../../support/engine/simulated/index.ts';
 import { between, happens, streamOf } from '../virtual/index.ts';
 
 /** What a container of each kind of image does. The tag is a version and changes nothing. */

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { type Cancel, ManualClock } from '../../../base/index.ts';
+import { ManualClock } from '../../../../test/support/base/manual-clock.ts';
+import type { Cancel } from '../../../base/index.ts';
 import { parseUnixNanos } from '../../../model/index.ts';
 import type { Commit } from '../../../store/index.ts';
 import { parseFilters } from '../../http/filters.ts';

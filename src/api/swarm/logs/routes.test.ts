@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { ManualClock } from '../../../base/index.ts';
+import { ManualClock } from '../../../../test/support/base/manual-clock.ts';
+import { cluster, put, write } from '../../../../test/support/store/fixtures.ts';
 import type { Task } from '../../../model/index.ts';
-import { cluster, put, write } from '../../../store/testing.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { logRoutes } from './routes.ts';

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { cluster, put, write } from '../../../../test/support/store/fixtures.ts';
 import {
   type ContainerId,
   type Network,
@@ -7,7 +8,6 @@ import {
   type NodeEnd,
   type NodeId,
 } from '../../../model/index.ts';
-import { cluster, put, write } from '../../../store/testing.ts';
 import { containersOn, shownOnWorker } from './containers.ts';
 
 const front = 'front' as NetworkId;

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { cluster, put, write } from '../../../store/testing.ts';
+import { cluster, put, write } from '../../../../test/support/store/fixtures.ts';
 import { creationWarning } from './create.ts';
 
 test('who makes a network is told what that network lacks', () => {

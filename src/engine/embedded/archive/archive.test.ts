@@ -2,8 +2,8 @@ import { type FileHandle, lstat, mkdir, mkdtemp, readdir, readFile, rm, symlink,
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { archiveOf, inPieces, type Member, member } from '../../../../test/support/engine/embedded/images/archive.ts';
 import { FileWorker } from '../host/file-worker.ts';
-import { archiveOf, inPieces, type Member, member } from '../images/testing/archive.ts';
 import { goMode, parsePath } from './copy.ts';
 import { follow, holdRoot } from './directory-handle.ts';
 import { unpack } from './unpack.ts';

@@ -2,6 +2,7 @@ import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { recordForTest } from '../../../../test/support/engine/embedded/containers.ts';
 import type { ContainerId } from '../../../model/index.ts';
 import type { EngineContext } from '../context.ts';
 import { embeddedError } from '../errors.ts';
@@ -16,7 +17,6 @@ import type { ContainerPhase } from './record.ts';
 import { recover } from './recover.ts';
 import { removeContainer } from './stop.ts';
 import { ContainerTable } from './table.ts';
-import { recordForTest } from './testing.ts';
 
 const soon = () => AbortSignal.timeout(20_000);
 const idOf = (digit: string) => digit.repeat(64) as ContainerId;

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
+import { recordForTest } from '../../../../test/support/engine/embedded/containers.ts';
 import { type ContainerPhase, type ContainerRecord, decodeRecord, encodeRecord } from './record.ts';
 import { decideRecovery, type Findings } from './recovery.ts';
-import { recordForTest } from './testing.ts';
 
 const BOOT = 'boot-1';
 const record = (state: ContainerPhase): ContainerRecord =>

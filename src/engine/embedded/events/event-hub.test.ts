@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { recordForTest } from '../containers/testing.ts';
+import { recordForTest } from '../../../../test/support/engine/embedded/containers.ts';
 import { EventHub } from './event-hub.ts';
 
 const record = recordForTest({ name: 'web' });

@@ -2,9 +2,9 @@ import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { archiveOf } from '../../../../test/support/engine/embedded/images/archive.ts';
+import { never, once, testStore } from '../../../../test/support/engine/embedded/images/store.ts';
 import { RucheError } from '../../../base/index.ts';
-import { archiveOf } from './testing/archive.ts';
-import { never, once, testStore } from './testing/store.ts';
 
 // Few bodies and names, so that operations meet on the same layers and tags.
 const operation = fc.record({

@@ -2,10 +2,17 @@ import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path';
 import { gzipSync, zstdCompressSync } from 'node:zlib';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import {
+  archiveOf,
+  inPieces,
+  type Member,
+  member,
+  membersOf,
+  savedByDocker,
+} from '../../../../test/support/engine/embedded/images/archive.ts';
+import { never, once, type TestStore, testStore } from '../../../../test/support/engine/embedded/images/store.ts';
 import { digestOf } from './digest.ts';
 import type { Images } from './images.ts';
-import { archiveOf, inPieces, type Member, member, membersOf, savedByDocker } from './testing/archive.ts';
-import { never, once, type TestStore, testStore } from './testing/store.ts';
 
 let store: TestStore;
 let images: Images;

@@ -1,11 +1,18 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { archiveOf } from '../../../../test/support/engine/embedded/images/archive.ts';
+import { TestRegistry } from '../../../../test/support/engine/embedded/images/registry.ts';
+import {
+  layerOf,
+  NO_REGISTRIES,
+  never,
+  once,
+  type TestStore,
+  testStore,
+} from '../../../../test/support/engine/embedded/images/store.ts';
 import type { ContainerId } from '../../../model/index.ts';
 import type { Images } from './images.ts';
-import { archiveOf } from './testing/archive.ts';
-import { TestRegistry } from './testing/registry.ts';
-import { layerOf, NO_REGISTRIES, never, once, type TestStore, testStore } from './testing/store.ts';
 
 let store: TestStore;
 let daemons: readonly [Images, Images];

@@ -2,7 +2,8 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { ManualClock, SeededRandom } from '../../../base/index.ts';
+import { ManualClock } from '../../../../test/support/base/manual-clock.ts';
+import { SeededRandom } from '../../../../test/support/base/seeded-random.ts';
 import type { ContainerId } from '../../../model/index.ts';
 import type { VolumeMessage } from '../../port/volumes.ts';
 import { runCommand } from '../host/command.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { settle } from '../../../replication/testing.ts';
-import { onNode1, setUp } from '../testing.ts';
+import { onNode1, setUp } from '../../../../test/support/manager/dispatcher.ts';
+import { settle } from '../../../../test/support/replication/fixtures.ts';
 
 const all = 'complete a=running b=running +service1(one)';
 

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
+import { change, FakeAgent, setUp } from '../../../../test/support/manager/dispatcher.ts';
+import { settle } from '../../../../test/support/replication/fixtures.ts';
+import { put, taskObject, write } from '../../../../test/support/store/fixtures.ts';
 import { type Secret, type SecretId, timestamp } from '../../../model/index.ts';
-import { settle } from '../../../replication/testing.ts';
 import { memoryPair } from '../../../rpc/index.ts';
-import { put, taskObject, write } from '../../../store/testing.ts';
-import { change, FakeAgent, setUp } from '../testing.ts';
 
 /** A service with these secrets, whose tasks `a` and `b` run on node1; one that node2 had has ended. */
 function withSecrets(ids: readonly string[], Data = 'AAAA') {

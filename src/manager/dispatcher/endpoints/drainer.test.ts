@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { ManualClock } from '../../../base/index.ts';
+import { ManualClock } from '../../../../test/support/base/manual-clock.ts';
+import { MemoryLog, settle } from '../../../../test/support/replication/fixtures.ts';
+import { cluster, put, write } from '../../../../test/support/store/fixtures.ts';
 import type { NetworkId, Node, NodeId, Task } from '../../../model/index.ts';
-import { MemoryLog, settle } from '../../../replication/testing.ts';
 import { storeError } from '../../../store/index.ts';
-import { cluster, put, write } from '../../../store/testing.ts';
 import { Withdrawals } from './drainer.ts';
 
 const demo = 'demo' as NetworkId;

@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { type FakeAgent, node, setUp } from '../../../../test/support/manager/dispatcher.ts';
+import { settle } from '../../../../test/support/replication/fixtures.ts';
+import { put, write } from '../../../../test/support/store/fixtures.ts';
 import { type NetworkFact, type NetworkId, type NodeId, networkFactKey, type TaskState } from '../../../model/index.ts';
-import { settle } from '../../../replication/testing.ts';
 import type { Change, Store } from '../../../store/index.ts';
-import { put, write } from '../../../store/testing.ts';
-import { type FakeAgent, node, setUp } from '../testing.ts';
 import { factsOfNetwork } from './records.ts';
 
 const ingress = 'ingress' as NetworkId;

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
+import { type FakeAgent, node, setUp } from '../../../../test/support/manager/dispatcher.ts';
+import { settle } from '../../../../test/support/replication/fixtures.ts';
+import { put, serviceObject, write } from '../../../../test/support/store/fixtures.ts';
 import type { Network, NetworkId, NodeId, ServiceSpec, Task } from '../../../model/index.ts';
-import { settle } from '../../../replication/testing.ts';
-import { put, serviceObject, write } from '../../../store/testing.ts';
-import { type FakeAgent, node, setUp } from '../testing.ts';
 
 const demo = 'demo' as NetworkId;
 const attached = (last: number) => [{ Network: demo, Addresses: [`10.0.1.${last}/24`] }];

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { node, onNode1, setUp } from '../../../../test/support/manager/dispatcher.ts';
+import { settle } from '../../../../test/support/replication/fixtures.ts';
 import type { NodeId } from '../../../model/index.ts';
-import { settle } from '../../../replication/testing.ts';
-import { node, onNode1, setUp } from '../testing.ts';
 
 const other = 'other' as NodeId;
 

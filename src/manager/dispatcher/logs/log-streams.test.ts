@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
+import { onNode1, setUp } from '../../../../test/support/manager/dispatcher.ts';
+import { settle } from '../../../../test/support/replication/fixtures.ts';
 import type { NodeId, TaskId } from '../../../model/index.ts';
-import { settle } from '../../../replication/testing.ts';
 import type { LogRecord } from '../../../rpc/index.ts';
-import { onNode1, setUp } from '../testing.ts';
 
 const options = { stdout: true, stderr: true, follow: false };
 const node1 = 'node1' as NodeId;

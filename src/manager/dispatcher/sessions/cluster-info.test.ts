@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { clusterObject, nodeObject, put, write } from '../../../../test/support/store/fixtures.ts';
 import type { ManagerMessage, RemoteManager } from '../../../rpc/index.ts';
 import { Store } from '../../../store/index.ts';
-import { clusterObject, nodeObject, put, write } from '../../../store/testing.ts';
 import { ClusterInfoPublisher } from './cluster-info.ts';
 
 test('sends a raised feature level to agents and ignores other cluster changes', () => {

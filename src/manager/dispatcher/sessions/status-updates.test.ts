@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { onNode1, setUp } from '../../../../test/support/manager/dispatcher.ts';
+import { settle } from '../../../../test/support/replication/fixtures.ts';
 import type { TaskId, TaskState } from '../../../model/index.ts';
-import { settle } from '../../../replication/testing.ts';
-import { onNode1, setUp } from '../testing.ts';
 
 test('reports of all agents share one proposal and are acknowledged when it is committed', async () => {
   const { store, join, proposer } = setUp({ ...onNode1 });

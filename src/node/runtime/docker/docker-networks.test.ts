@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ManualClock } from '../../../base/index.ts';
+import { ManualClock } from '../../../../test/support/base/manual-clock.ts';
 import type { NetworkId } from '../../../model/index.ts';
 import { AskedNetworks } from './docker-networks.ts';
 

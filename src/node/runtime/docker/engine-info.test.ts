@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from 'vitest';
+import { ManualClock } from '../../../../test/support/base/manual-clock.ts';
 import type { EngineInfo } from '../../../api/index.ts';
-import { ManualClock } from '../../../base/index.ts';
 import { EngineFacts, PATIENCE_MS } from './engine-info.ts';
 
 const START = Date.UTC(2026, 0, 1);

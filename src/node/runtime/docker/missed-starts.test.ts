@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ManualClock } from '../../../base/index.ts';
+import { ManualClock } from '../../../../test/support/base/manual-clock.ts';
 import type { EngineConnection } from '../../../engine/docker/index.ts';
 import { engineError } from '../../../engine/index.ts';
 import type { Log } from '../../context.ts';

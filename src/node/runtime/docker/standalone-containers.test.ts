@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from 'vitest';
-import { ManualClock } from '../../../base/index.ts';
+import { ManualClock } from '../../../../test/support/base/manual-clock.ts';
 import type { NetworkId, NodeId, TaskId, TaskInNetwork } from '../../../model/index.ts';
 import type { ContainerOfAttachment } from '../../../rpc/index.ts';
 import type { Log } from '../../context.ts';

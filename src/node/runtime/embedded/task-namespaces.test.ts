@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ManualClock } from '../../../base/index.ts';
+import { ManualClock } from '../../../../test/support/base/manual-clock.ts';
 import type { TaskId } from '../../../model/index.ts';
 import { taskNamespaces } from './task-namespaces.ts';
 

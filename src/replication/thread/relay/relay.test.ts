@@ -1,7 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { afterEach, expect, test } from 'vitest';
-import { type Line, ManualClock } from '../../../base/index.ts';
+import { ManualClock } from '../../../../test/support/base/manual-clock.ts';
+import type { Line } from '../../../base/index.ts';
 import { type Arrival, type Link, type LinkListener, rpcError } from '../../../rpc/index.ts';
 import { Door, type FromDoor, type ToDoor, UNTOLD_BYTES } from './connection-relay.ts';
 import { FairInbox, MOST_PER_TURN, takeRelayed } from './relayed-link.ts';

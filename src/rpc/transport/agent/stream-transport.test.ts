@@ -1,11 +1,11 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { SeededRandom } from '../../../base/index.ts';
-import { clusterWithRoot, member } from '../../../ca/testing.ts';
+import { SeededRandom } from '../../../../test/support/base/seeded-random.ts';
+import { clusterWithRoot, member } from '../../../../test/support/ca/fixtures.ts';
+import { basics } from '../../../../test/support/rpc/cluster.ts';
+import { idOf, meansOf, serving, tlsCluster } from '../../../../test/support/rpc/tls-cluster.ts';
 import { judgeByRoot } from '../../../node/identity/peer-authorization.ts';
 import { agentOutput } from '../../protocol/agent-methods.ts';
 import type { AgentMessage, ManagerMessage } from '../../protocol/messages.ts';
-import { basics } from '../../testing/cluster.ts';
-import { idOf, meansOf, serving, tlsCluster } from '../../testing/tls-cluster.ts';
 import type { Peers } from '../peers/peers.ts';
 import { listenTls } from '../tls/listen.ts';
 import { tlsNetwork } from '../tls/network.ts';

@@ -1,6 +1,6 @@
-import { SeededRandom } from '../../../base/index.ts';
-import { idOf, tlsCluster } from '../../testing/tls-cluster.ts';
-import { testTransport } from '../../testing/transport-suite.ts';
+import { SeededRandom } from '../../../../test/support/base/seeded-random.ts';
+import { idOf, tlsCluster } from '../../../../test/support/rpc/tls-cluster.ts';
+import { testTransport } from '../../../../test/support/rpc/transport-suite.ts';
 import { memoryTransport } from './memory-transport.ts';
 import { agentTransport, serveAgentStreams } from './stream-transport.ts';
 

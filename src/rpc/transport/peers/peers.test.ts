@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
+import { memoryCluster } from '../../../../test/support/rpc/cluster.ts';
+import { a, arrived, b, bytesOf, echo, talk, textOf, w } from '../../../../test/support/rpc/sample-methods.ts';
+import { TestLink } from '../../../../test/support/rpc/test-link.ts';
 import type { NodeId } from '../../../model/index.ts';
 import { rpcError } from '../../errors.ts';
-import { memoryCluster } from '../../testing/cluster.ts';
-import { a, arrived, b, bytesOf, echo, talk, textOf, w } from '../../testing/sample-methods.ts';
-import { TestLink } from '../../testing/test-link.ts';
 import type { Arrival, Network } from './network.ts';
 import { REPEAT_AFTER_MS } from './rejection-log.ts';
 

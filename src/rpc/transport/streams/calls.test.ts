@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
+import { memoryCluster } from '../../../../test/support/rpc/cluster.ts';
+import { a, arrived, b, bytesOf, echo, textOf, w } from '../../../../test/support/rpc/sample-methods.ts';
 import { agentError } from '../../../agent/index.ts';
 import { isRetryable } from '../../../base/index.ts';
 import { embeddedError } from '../../../engine/index.ts';
-import { memoryCluster } from '../../testing/cluster.ts';
-import { a, arrived, b, bytesOf, echo, textOf, w } from '../../testing/sample-methods.ts';
 
 /** Two managers; calls of the second to the first wait until the test settles them. */
 function pair() {

@@ -1,9 +1,10 @@
 import { expect, test } from 'vitest';
-import { type Random, RucheError, SeededRandom } from '../../../base/index.ts';
+import { SeededRandom } from '../../../../test/support/base/seeded-random.ts';
+import { memoryCluster } from '../../../../test/support/rpc/cluster.ts';
+import { a, arrived, bytesOf, echo, talk } from '../../../../test/support/rpc/sample-methods.ts';
+import { TestLink } from '../../../../test/support/rpc/test-link.ts';
+import { type Random, RucheError } from '../../../base/index.ts';
 import { embeddedError } from '../../../engine/index.ts';
-import { memoryCluster } from '../../testing/cluster.ts';
-import { a, arrived, bytesOf, echo, talk } from '../../testing/sample-methods.ts';
-import { TestLink } from '../../testing/test-link.ts';
 import { HEAD_BYTES, MAX_BODY_BYTES } from '../framing/frames.ts';
 import type { Link } from '../link.ts';
 import type { Arrival, Network } from '../peers/network.ts';

@@ -1,14 +1,14 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
+import { memoryCluster } from '../../../../test/support/rpc/cluster.ts';
+import { a, arrived, b, bytesOf, talk } from '../../../../test/support/rpc/sample-methods.ts';
+import { TestLink } from '../../../../test/support/rpc/test-link.ts';
 import { RucheError } from '../../../base/index.ts';
 import { embeddedError } from '../../../engine/index.ts';
 import { agentJoin } from '../../protocol/agent-methods.ts';
 import { nothing } from '../../protocol/codec.ts';
 import type { StreamMethod } from '../../protocol/method.ts';
-import { memoryCluster } from '../../testing/cluster.ts';
-import { a, arrived, b, bytesOf, talk } from '../../testing/sample-methods.ts';
-import { TestLink } from '../../testing/test-link.ts';
 import { FrameWriter, frameKinds, LAST, WHOLE } from '../framing/frames.ts';
 import { encodeHello, ownVersions } from '../framing/hello.ts';
 import { FLOW, MIN_PIECE_BYTES, type Stream } from './message-stream.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { memoryCluster } from '../../../../test/support/rpc/cluster.ts';
+import { a, arrived, bulkTalk, bytesOf, echo, talk, textOf, w } from '../../../../test/support/rpc/sample-methods.ts';
 import { embeddedError } from '../../../engine/index.ts';
-import { memoryCluster } from '../../testing/cluster.ts';
-import { a, arrived, bulkTalk, bytesOf, echo, talk, textOf, w } from '../../testing/sample-methods.ts';
 import type { Stream } from './message-stream.ts';
 
 type Bytes = Stream<Uint8Array, Uint8Array>;

@@ -1,6 +1,7 @@
 import { Socket } from 'node:net';
 import { expect, test } from 'vitest';
-import { ManualClock, SeededRandom } from '../../../base/index.ts';
+import { ManualClock } from '../../../../test/support/base/manual-clock.ts';
+import { SeededRandom } from '../../../../test/support/base/seeded-random.ts';
 import { Gate, HandshakeTurns, keyOf } from './connection-limiter.ts';
 
 /** Four handshakes begin in a turn, which takes so long, ms. */

@@ -1,6 +1,12 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { archiveOf, inPieces, type Member, member, membersOf } from '../testing/archive.ts';
+import {
+  archiveOf,
+  inPieces,
+  type Member,
+  member,
+  membersOf,
+} from '../../../../../test/support/engine/embedded/images/archive.ts';
 import { DEFAULT_LAYER_LIMITS, type LayerLimits } from './limits.ts';
 import { type LayerFacts, rewriteLayer } from './rewrite.ts';
 

@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync, zstdCompressSync } from 'node:zlib';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { archiveOf, member } from '../../../../../test/support/engine/embedded/images/archive.ts';
+import { never } from '../../../../../test/support/engine/embedded/images/store.ts';
 import { digestOf } from '../digest.ts';
-import { archiveOf, member } from '../testing/archive.ts';
-import { never } from '../testing/store.ts';
 import { DEFAULT_LAYER_LIMITS, type LayerLimits } from './limits.ts';
 import { unpackLayer } from './unpack.ts';
 

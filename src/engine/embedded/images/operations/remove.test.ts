@@ -1,12 +1,12 @@
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { archiveOf, member, savedByDocker } from '../../../../../test/support/engine/embedded/images/archive.ts';
+import { never, once, type TestStore, testStore } from '../../../../../test/support/engine/embedded/images/store.ts';
 import type { ContainerId } from '../../../../model/index.ts';
 import type { Images } from '../images.ts';
 import { DEFAULT_LAYER_LIMITS } from '../layers/limits.ts';
 import { Content } from '../store/content.ts';
-import { archiveOf, member, savedByDocker } from '../testing/archive.ts';
-import { never, once, type TestStore, testStore } from '../testing/store.ts';
 import { Holds } from './references.ts';
 import { removeImage } from './remove.ts';
 

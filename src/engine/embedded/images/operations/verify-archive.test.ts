@@ -1,7 +1,13 @@
 import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
+import {
+  archiveOf,
+  inPieces,
+  member,
+  membersOf,
+  savedByDocker,
+} from '../../../../../test/support/engine/embedded/images/archive.ts';
 import { digestOf, hexOf } from '../digest.ts';
-import { archiveOf, inPieces, member, membersOf, savedByDocker } from '../testing/archive.ts';
 import { onlyImage } from './verify-archive.ts';
 
 const [lower, upper, forged] = ['lower', 'upper', 'other'].map((name) => archiveOf([member(name)])) as [

@@ -2,9 +2,9 @@ import { chmod, copyFile, mkdir, mkdtemp, rm, symlink, utimes, writeFile } from 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { membersOf } from '../../../../../test/support/engine/embedded/images/archive.ts';
 import { parseImageConfig } from '../documents/image-config.ts';
 import { type ArchiveBlob, type ArchiveImage, writeArchive } from '../operations/archive-writer.ts';
-import { membersOf } from '../testing/archive.ts';
 import { type PackedFiles, packImages } from './pack.ts';
 import { parseLibraries } from './programs.ts';
 

@@ -1,8 +1,13 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { refuse, TestRegistry } from '../../../../../test/support/engine/embedded/images/registry.ts';
+import {
+  NO_REGISTRIES,
+  never,
+  type TestStore,
+  testStore,
+} from '../../../../../test/support/engine/embedded/images/store.ts';
 import type { Images } from '../images.ts';
-import { refuse, TestRegistry } from '../testing/registry.ts';
-import { NO_REGISTRIES, never, type TestStore, testStore } from '../testing/store.ts';
 
 let registry: TestRegistry;
 let store: TestStore;

@@ -3,12 +3,19 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { zstdCompressSync } from 'node:zlib';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { archiveOf, member } from '../../../../../test/support/engine/embedded/images/archive.ts';
+import { LINUX, refuse, TestRegistry } from '../../../../../test/support/engine/embedded/images/registry.ts';
+import {
+  largeLayer,
+  layerOf,
+  NO_REGISTRIES,
+  never,
+  type TestStore,
+  testStore,
+} from '../../../../../test/support/engine/embedded/images/store.ts';
 import type { PullProgress } from '../../../port/engine.ts';
 import { digestOf } from '../digest.ts';
 import type { Images } from '../images.ts';
-import { archiveOf, member } from '../testing/archive.ts';
-import { LINUX, refuse, TestRegistry } from '../testing/registry.ts';
-import { largeLayer, layerOf, NO_REGISTRIES, never, type TestStore, testStore } from '../testing/store.ts';
 
 let registry: TestRegistry;
 let store: TestStore;

@@ -7,7 +7,12 @@ import { type AddressInfo, connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import * as x509 from '@peculiar/x509';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { NO_REGISTRIES, never, type TestStore, testStore } from '../testing/store.ts';
+import {
+  NO_REGISTRIES,
+  never,
+  type TestStore,
+  testStore,
+} from '../../../../../test/support/engine/embedded/images/store.ts';
 import { DEFAULT_TIMEOUTS, HttpTransport, loadCertificates, smallBody } from './transport.ts';
 
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };

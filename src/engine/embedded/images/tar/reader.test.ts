@@ -2,7 +2,7 @@ import { Readable } from 'node:stream';
 import fc from 'fast-check';
 import { pack } from 'tar-stream';
 import { describe, expect, test } from 'vitest';
-import { archiveOf, inPieces, membersOf } from '../testing/archive.ts';
+import { archiveOf, inPieces, membersOf } from '../../../../../test/support/engine/embedded/images/archive.ts';
 import { BLOCK_BYTES } from './header.ts';
 
 const bytes = (max: number) => fc.stringMatching(new RegExp(`^[\\x01-\\xff]{1,${max}}$`));

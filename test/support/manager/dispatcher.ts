@@ -1,0 +1,141 @@
+import { Dispatcher } from '../../../src/manager/dispatcher/dispatcher.ts';
+import { UnheldNodes } from '../../../src/manager/dispatcher/liveness/unowned-nodes.ts';
+import type { Peer } from '../../../src/manager/dispatcher/options.ts';
+import { Admission } from '../../../src/manager/membership/index.ts';
+import type { Node, NodeDescription, NodeId, Task } from '../../../src/model/index.ts';
+import { nextTurn } from '../../../src/replication/index.ts';
+import { type AgentConnection, type AgentMessage, type ManagerMessage, memoryPair } from '../../../src/rpc/index.ts';
+import type { Store } from '../../../src/store/index.ts';
+import { ManualClock } from '../base/manual-clock.ts';
+import { SeededRandom } from '../base/seeded-random.ts';
+import { MemoryLog, settle } from '../replication/fixtures.ts';
+import { type ClusterInput, cluster, put, write } from '../store/fixtures.ts';
+import { DirectProposer } from './fixtures.ts';
+
+/** For tests: a dispatcher on a store without a log, and agents that note what they hear. */
+
+export const description: NodeDescription = { Hostname: 'alpha', Platform: { OS: 'linux', Architecture: 'x86_64' } };
+
+/** An agent's end of a connection that notes what it hears. */
+export class FakeAgent {
+  readonly heard: ManagerMessage[] = [];
+  closed: string | undefined;
+  readonly #connection: AgentConnection;
+
+  constructor(connection: AgentConnection) {
+    this.#connection = connection;
+    connection.onMessage((message) => this.heard.push(message));
+    connection.onClose((reason) => {
+      this.closed = reason;
+    });
+  }
+
+  send(message: AgentMessage): void {
+    this.#connection.send(message);
+  }
+
+  open(nodeId = 'node1', given = description, bootId = 'boot'): void {
+    this.send({ kind: 'openSession', version: 1, nodeId: nodeId as NodeId, description: given, bootId });
+  }
+
+  get sessionId(): string {
+    const session = this.heard.find((message) => message.kind === 'session');
+    return session?.kind === 'session' ? session.sessionId : '';
+  }
+
+  /** What was heard since the last look, in short. */
+  take(): string[] {
+    return this.heard.splice(0).map((message) => {
+      if (message.kind === 'sessionEnded') return `ended ${message.removed ? 'removed' : message.reason}`;
+      if (message.kind === 'statusesAck') return `ack ${message.batch}`;
+      if (message.kind !== 'assignments') return message.kind;
+      const { kind, tasks, removedTasks, templates, removedTemplates } = message.assignments;
+      const parts = [
+        ...tasks.map(({ ID, DesiredState }) => `${ID}=${DesiredState}`),
+        ...removedTasks.map((id) => `-${id}`),
+        ...templates.map(({ ServiceID, Spec }) => `+${ServiceID}(${Spec.ContainerSpec?.Image ?? ''})`),
+        ...removedTemplates.map((key) => `-${key}`),
+      ];
+      return `${kind} ${parts.join(' ')}`.trim();
+    });
+  }
+}
+
+export function setUp(input: ClusterInput = { nodes: 2, service: {} }) {
+  const store = cluster(input);
+  const clock = new ManualClock();
+  const log = new MemoryLog();
+  const proposer = new DirectProposer(store, () => clock.now());
+  const random = new SeededRandom(1);
+  const shared = {
+    view: store,
+    proposer,
+    clock,
+    random,
+    storeNow: () => clock.now(),
+    awakeNow: () => clock.now(),
+    log,
+  };
+  /** One that is not in it can't be reached by the leader. */
+  const reachable = new Set(['manager', 'other']);
+  /** When it is missed, as a manager's log does. */
+  const silentMs = () => 1_500;
+  const managerOf = (nodeId: string, caughtUp = async (): Promise<void> => undefined) => {
+    const known = [{ nodeId: nodeId as NodeId, address: '192.0.2.1:2377' }];
+    const managers = () => known;
+    const dispatcher = new Dispatcher({
+      ...shared,
+      nodeId: nodeId as NodeId,
+      fence: () => ({ epoch: 1, term: 7, index: store.index }),
+      caughtUp,
+      nextTurn,
+      admission: new Admission({ ...shared, wall: clock, managers }),
+      managers,
+    });
+    store.onCommit((commit) => dispatcher.noteCommit(commit));
+    dispatcher.start();
+    return dispatcher;
+  };
+  const dispatcher = managerOf('manager');
+  const leader = new UnheldNodes({ ...shared, nodeId: 'manager' as NodeId, managers: () => reachable, silentMs });
+  store.onCommit((commit) => leader.noteCommit(commit));
+  leader.start();
+  const connect = (peer?: Peer, to = dispatcher) => {
+    const pair = memoryPair();
+    to.accept(pair.manager, peer);
+    return new FakeAgent(pair.agent);
+  };
+  /** An agent whose session is open and whose first assignments are heard. */
+  const join = async (nodeId = 'node1', to = dispatcher) => {
+    const agent = connect({}, to);
+    agent.open(nodeId);
+    await settle();
+    const sessionId = agent.sessionId;
+    agent.take();
+    return Object.assign(agent, { joined: sessionId });
+  };
+  return { store, clock, log, proposer, dispatcher, leader, managerOf, reachable, connect, join };
+}
+
+export function node(store: Store, id = 'node1'): Node {
+  const found = store.get('node', id);
+  if (found === undefined) throw new Error('no node');
+  return found;
+}
+
+export function change(store: Store, id: string, fields: Partial<Task>): void {
+  const task = store.get('task', id);
+  if (task === undefined) throw new Error('no task');
+  write(store, [put('task', { ...task, ...fields })]);
+}
+
+export const onNode1: ClusterInput = {
+  nodes: 2,
+  service: { image: 'one' },
+  tasks: [
+    { id: 'a', node: 'node1', state: 'running' },
+    { id: 'b', node: 'node1', state: 'assigned' },
+    { id: 'c', node: 'node1', state: 'pending' },
+    { id: 'd', node: 'node2', state: 'running' },
+  ],
+};

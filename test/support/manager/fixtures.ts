@@ -1,0 +1,62 @@
+import type { Instant } from '../../../src/base/index.ts';
+import type { BootstrapInput } from '../../../src/manager/bootstrap.ts';
+import type { ClusterId, SwarmInitRequest } from '../../../src/model/index.ts';
+import type { Outcome, Store, Transaction } from '../../../src/store/index.ts';
+import { walError } from '../../../src/wal/index.ts';
+import { testNodeId } from '../replication/fixtures.ts';
+
+/** What a swarm of one node with nothing else to tell begins with. */
+export const bootstrapInput = (request: SwarmInitRequest = {}): BootstrapInput => ({
+  request,
+  clusterId: 'cluster' as ClusterId,
+  nodeId: testNodeId,
+  authority: {
+    rootCertificate: '',
+    rootKey: '',
+    workerJoinToken: '',
+    managerJoinToken: '',
+    tlsInfo: { TrustRoot: '', CertIssuerSubject: '', CertIssuerPublicKey: '' },
+  },
+  managerAddress: '192.0.2.1:2377',
+  nodeAddress: '192.0.2.1',
+});
+
+/** A proposer without a log: one entry for each call, applied at once, when `release` is called, or refused. */
+export class DirectProposer {
+  mood: 'good' | 'held' | 'refused' = 'good';
+  /** Transactions of each entry, in order. */
+  readonly entries: number[] = [];
+  readonly #store: Store;
+  readonly #storeNow: () => Instant;
+  #held: (() => void)[] = [];
+
+  constructor(store: Store, storeNow: () => Instant = () => store.storeTime) {
+    this.#store = store;
+    this.#storeNow = storeNow;
+  }
+
+  async submit(transaction: Transaction): Promise<Outcome> {
+    const [result] = await this.submitAll([transaction]);
+    if (result?.status === 'fulfilled') return result.value;
+    throw result?.reason;
+  }
+
+  async submitAll(transactions: readonly Transaction[]): Promise<PromiseSettledResult<Outcome>[]> {
+    if (this.mood === 'refused')
+      return transactions.map(() => ({ status: 'rejected', reason: walError('log-disk-full') }));
+    if (this.mood === 'held') await new Promise<void>((resolve) => this.#held.push(resolve));
+    const store = this.#store;
+    if (transactions.length > 0) this.entries.push(transactions.length);
+    const { outcomes } = store.apply(store.index + 1, {
+      version: 1,
+      epoch: 1,
+      storeTime: this.#storeNow(),
+      transactions,
+    });
+    return outcomes.map((value) => ({ status: 'fulfilled', value }));
+  }
+
+  release(): void {
+    for (const resolve of this.#held.splice(0)) resolve();
+  }
+}
