@@ -181,7 +181,7 @@ describe.each(['embedded', 'docker'] as const)('with the %s engine', (backend) =
 
     expect(spy.reached).toEqual([]);
     expect(dockerEngine.calls).toEqual([]);
-  }, 120_000);
+  });
 });
 
 test('allowed requests reach the Docker Engine, and middleware sees the status of each response', async () => {

@@ -29,7 +29,7 @@ test('errors name the command and the reason', async () => {
 test('a timeout kills the whole process group', async () => {
   const running = exec('sh', ['-c', `sleep ${unique(71)} & wait`], { timeoutMs: 50, processGroup: true });
   await expect(running).rejects.toThrow('did not end in time');
-  await expect.poll(() => findByArgument(unique(71)), { timeout: 20_000 }).toEqual([]);
+  await expect.poll(() => findByArgument(unique(71))).toEqual([]);
 });
 
 test('aborting kills the program and rejects with the reason of the signal', async () => {
@@ -37,5 +37,5 @@ test('aborting kills the program and rejects with the reason of the signal', asy
   const running = exec('sleep', [unique(72)], { signal: controller.signal });
   controller.abort(new Error('canceled'));
   await expect(running).rejects.toThrow('canceled');
-  await expect.poll(() => findByArgument(unique(72)), { timeout: 20_000 }).toEqual([]);
+  await expect.poll(() => findByArgument(unique(72))).toEqual([]);
 });

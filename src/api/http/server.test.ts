@@ -253,7 +253,7 @@ describe('answers', () => {
       vi.advanceTimersByTime(ACTION_TIMEOUT_MS);
       expect((await answer).status).toBe(503);
       held.resolve();
-      await vi.waitFor(() => expect(abortedWith).toContain('GET /asks-late took longer'));
+      await expect.poll(() => abortedWith).toContain('GET /asks-late took longer');
     } finally {
       vi.useRealTimers();
     }

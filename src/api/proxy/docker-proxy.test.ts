@@ -256,7 +256,7 @@ describe('streams', () => {
       before = written;
       return same;
     };
-    await expect.poll(isStill, { interval: 100, timeout: 20_000 }).toBe(true);
+    await expect.poll(isStill, { interval: 100 }).toBe(true);
     expect(written).toBeLessThan(64 * 1024 * 1024);
     answer.destroy();
   });

@@ -8,8 +8,6 @@ import { Measures } from './measures.ts';
 import { DaemonWatch } from './watch.ts';
 
 const { signal } = new AbortController();
-/** Elections, and a machine that is busy. */
-const PATIENCE = { timeout: 30_000 };
 
 let nodes: TestNodes;
 const watches: DaemonWatch[] = [];
@@ -60,12 +58,12 @@ test('a leader tells how far the others are, and a manager that lost the majorit
   const [leader, follower] = [await watchOn(first), await watchOn(second)];
   const id = second.report()?.nodeId;
   await expect
-    .poll(() => valuesOf(leader, 'ruche_raft_follower_up'), PATIENCE)
+    .poll(() => valuesOf(leader, 'ruche_raft_follower_up'))
     .toEqual([`ruche_raft_follower_up{node_id="${id}"} 1`]);
   await expect
-    .poll(() => valuesOf(leader, 'ruche_raft_follower_lag_entries'), PATIENCE)
+    .poll(() => valuesOf(leader, 'ruche_raft_follower_lag_entries'))
     .toEqual([`ruche_raft_follower_lag_entries{node_id="${id}"} 0`]);
-  await expect.poll(() => get(follower, '/ready'), PATIENCE).toMatchObject({ status: 200 });
+  await expect.poll(() => get(follower, '/ready')).toMatchObject({ status: 200 });
   expect(await valuesOf(follower, 'ruche_raft_has_leader')).toEqual(['ruche_raft_has_leader 1']);
   expect(await valuesOf(follower, 'swarm_manager_leader')).toEqual(['swarm_manager_leader 0']);
 
@@ -74,7 +72,7 @@ test('a leader tells how far the others are, and a manager that lost the majorit
   expect(told.filter((name) => !page.includes(`\`${name}`))).toEqual([]);
 
   await first.stop();
-  await expect.poll(() => valuesOf(follower, 'ruche_raft_has_leader'), PATIENCE).toEqual(['ruche_raft_has_leader 0']);
+  await expect.poll(() => valuesOf(follower, 'ruche_raft_has_leader')).toEqual(['ruche_raft_has_leader 0']);
   expect(await get(follower, '/ready')).toMatchObject({
     status: 503,
     text: expect.stringContaining('no manager leads'),

@@ -311,5 +311,5 @@ test('containers that hang in their start hide no other, and are shown again onc
     (await engine.listContainers('a=b', never())).filter(({ Id }) => Id !== id).map(({ State }) => State.Status);
   expect(await states()).toEqual(stuck.map(() => 'created'));
   hangs = false;
-  await expect.poll(states, { timeout: 30_000 }).toEqual([]);
+  await expect.poll(states).toEqual([]);
 });

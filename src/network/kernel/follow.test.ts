@@ -22,4 +22,4 @@ test('so has one for which no descriptor is left, and this process goes on', asy
   const node = [process.execPath, '--input-type=module', '--eval', script];
   const { stdout } = await promisify(execFile)('sh', ['-c', 'ulimit -n 128; exec "$@"', 'sh', ...node]);
   expect(stdout).toBe('spawn setpriv EMFILE');
-}, 60_000);
+});

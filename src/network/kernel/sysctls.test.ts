@@ -14,7 +14,7 @@ test('who holds switches starts no program, whose files would be taken for those
   const opening = kernelSwitches(follow).open(MACHINE, ['ipv4/conf/gone/forwarding', THERE]);
   const { pid, passOn } = await heard.promise;
   try {
-    await expect.poll(() => readFileSync(`/proc/${pid}/stat`, 'latin1'), { timeout: 20_000 }).toContain('(sh) T');
+    await expect.poll(() => readFileSync(`/proc/${pid}/stat`, 'latin1')).toContain('(sh) T');
   } finally {
     passOn();
   }
@@ -22,4 +22,4 @@ test('who holds switches starts no program, whose files would be taken for those
   const values = [...opened].map(([name, one]) => [name, one.read()]);
   for (const one of opened.values()) one.close();
   expect(values).toEqual([[THERE, readFileSync(`/proc/sys/net/${THERE}`, 'latin1').trim()]]);
-}, 60_000);
+});

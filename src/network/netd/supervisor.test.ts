@@ -20,5 +20,5 @@ test('a keeper that could not be started is tried again after a second, though n
   await expect(keeper.keep(wanted)).rejects.toMatchObject({ code: 'network-keeper-failed' });
   await mkdir(join(directory, 'run'));
   clock.advance(1_000);
-  await expect.poll(() => keeper.isThere, { timeout: 30_000 }).toBe(true);
+  await expect.poll(() => keeper.isThere).toBe(true);
 });

@@ -66,7 +66,7 @@ test('nothing piles up where the client does not read', async () => {
         before = sent;
         return isStill && sent > 0;
       },
-      { interval: 200, timeout: 20_000 },
+      { interval: 200 },
     )
     .toBe(true);
   // What the buffers of three sockets hold.

@@ -15,8 +15,6 @@ beforeEach(async () => {
 });
 afterEach(() => nodes.dispose());
 
-const PATIENCE = { timeout: 20_000 };
-
 function restore(
   file: string,
   passphrase: string,
@@ -70,5 +68,5 @@ test('a backup that the unlock key seals is restored at another address, and a w
   await restored.unlock(unlockKey, signal);
   await joinAs('worker', worker, restored, after.address);
   expect(worker.membership()).toMatchObject({ nodeId, remoteManagers: [{ Addr: after.address }] });
-  await expect.poll(() => restored.manager()?.view().get('node', nodeId)?.Status.State, PATIENCE).toBe('ready');
+  await expect.poll(() => restored.manager()?.view().get('node', nodeId)?.Status.State).toBe('ready');
 });

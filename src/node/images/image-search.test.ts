@@ -72,7 +72,7 @@ test('who lies is passed over and named, and those who wait for the same image s
 });
 
 /** Resolves when a silent worker has been asked for its archive. */
-const untilAwaited = () => expect.poll(() => opened, { timeout: 20_000 }).toContain('a');
+const untilAwaited = () => expect.poll(() => opened).toContain('a');
 
 test('who sends nothing is given up, and passed over for much longer', async () => {
   await Promise.all([worker('a', 'silence'), worker('b', archive)]);

@@ -10,8 +10,6 @@ import type { NodeId } from '../../model/index.ts';
 import type { SwarmNode } from './swarm-node.ts';
 
 const { signal } = new AbortController();
-/** Elections, and a machine that is busy. */
-const PATIENCE = { timeout: 30_000 };
 
 let nodes: TestNodes;
 beforeEach(async () => {
@@ -65,7 +63,7 @@ test('a locked manager starts when it gets its unlock key, and with no other', a
   expect(node.membership()).toMatchObject({ kind: 'active', role: 'manager' });
   expect(node.manager()?.view().get('service', 'web')).toBeDefined();
   await expect(node.unlock(unlockKey, signal)).rejects.toThrow('swarm is not locked');
-}, 60_000);
+});
 
 test('a locked manager can leave its swarm without the key', async () => {
   const init = initAt(ownPlace());
@@ -75,7 +73,7 @@ test('a locked manager can leave its swarm without the key', async () => {
   const node = await nodes.open('node1');
   await node.leave(signal);
   expect(node.membership()).toEqual({ kind: 'inactive' });
-}, 60_000);
+});
 
 test('every manager locks its keys when the swarm wants it, with new ones, and follows each change', async () => {
   const place = ownPlace();
@@ -91,9 +89,9 @@ test('every manager locks its keys when the swarm wants it, with new ones, and f
   await lockManagers(first, true);
   const unlockKey = keyOf(first);
   // Without the data keys that stood there in clear, too.
-  await expect.poll(both(unlockKey), PATIENCE).toEqual(['locked', 'locked']);
+  await expect.poll(both(unlockKey)).toEqual(['locked', 'locked']);
   const sealed = async () => await readKeyFile(keyFile('node2'), unlockKey);
-  await expect.poll(async () => (await sealed())?.identity?.isExposed, PATIENCE).toBeUndefined();
+  await expect.poll(async () => (await sealed())?.identity?.isExposed).toBeUndefined();
   const locked = await sealed();
   expect(locked?.dataKey).not.toEqual(inClear?.dataKey);
   expect(locked?.identity?.privateKey).not.toBe(inClear?.identity?.privateKey);
@@ -101,7 +99,7 @@ test('every manager locks its keys when the swarm wants it, with new ones, and f
   await lockManagers(first, true, true);
   const rotated = keyOf(first);
   expect(rotated).not.toBe(unlockKey);
-  await expect.poll(both(rotated), PATIENCE).toEqual(['locked', 'locked']);
+  await expect.poll(both(rotated)).toEqual(['locked', 'locked']);
   await second.stop();
   const again = await nodes.open('node2');
   await expect(again.unlock(unlockKey, signal)).rejects.toThrow('invalid key provided');
@@ -113,8 +111,8 @@ test('every manager locks its keys when the swarm wants it, with new ones, and f
     return [put('node', { ...node, Spec: { ...node.Spec, Role: 'worker' } })];
   });
   // A worker starts without a key.
-  await expect.poll(() => stateOf('node2'), PATIENCE).toBe('clear');
+  await expect.poll(() => stateOf('node2')).toBe('clear');
   expect(await stateOf('node1')).toContain('needs to be unlocked');
   await lockManagers(first, false);
-  await expect.poll(() => stateOf('node1'), PATIENCE).toBe('clear');
-}, 120_000);
+  await expect.poll(() => stateOf('node1')).toBe('clear');
+});

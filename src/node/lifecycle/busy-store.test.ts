@@ -9,8 +9,6 @@ import type { SwarmNode } from './swarm-node.ts';
 
 /** Longer than an election takes, shorter than what a leader may be silent for. */
 const BUSY_MS = 2_500;
-/** Elections, and a machine that is busy. */
-const PATIENCE = { timeout: 30_000 };
 
 let nodes: TestNodes;
 beforeEach(async () => {
@@ -42,7 +40,7 @@ test('stores that are busy keep their managers from nothing: what was proposed i
   }
   const reachable = () =>
     all.map((node) => first.manager()?.view().get('node', idOf(node))?.ManagerStatus?.Reachability);
-  await expect.poll(reachable, PATIENCE).toEqual(['reachable', 'reachable', 'reachable']);
+  await expect.poll(reachable).toEqual(['reachable', 'reachable', 'reachable']);
   const terms = () => all.map((node) => node.manager()?.leadership().term);
   const before = terms();
   const writes = () => measures.map(({ syncs }) => syncs.taken.samples().at(-1)?.value ?? 0);
@@ -56,4 +54,4 @@ test('stores that are busy keep their managers from nothing: what was proposed i
     expect((await made)?.applied).toBe(true);
   }
   expect(terms()).toEqual(before);
-}, 120_000);
+});

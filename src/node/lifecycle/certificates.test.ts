@@ -16,8 +16,6 @@ import type { Change, View } from '../../store/index.ts';
 import type { SwarmNode } from './swarm-node.ts';
 
 const { signal } = new AbortController();
-/** Elections, renewals that are tried again, and a machine that is busy. */
-const PATIENCE = { timeout: 60_000 };
 /** How many 10 ms timers a connection may outlive. Unlike a fixed deadline, this limit grows when the machine is busy. */
 const CLOSE_WITHIN_TICKS = 300;
 
@@ -40,7 +38,7 @@ beforeAll(async () => {
     const membership = node.membership();
     return membership.kind === 'active' ? membership.nodeId : expect.unreachable(membership.kind);
   });
-}, 120_000);
+});
 afterAll(async () => {
   for (const socket of sockets) socket.destroy();
   await nodes.dispose();
@@ -53,7 +51,7 @@ const keyFile = (name = '') => join(nodes.directory, name, 'swarm', 'node.key');
 
 async function untilManagers(): Promise<void> {
   const reach = () => ids.map((id) => nodeOf(at(0), id)?.ManagerStatus?.Reachability);
-  await expect.poll(reach, PATIENCE).toEqual(['reachable', 'reachable', 'reachable', undefined]);
+  await expect.poll(reach).toEqual(['reachable', 'reachable', 'reachable', undefined]);
 }
 
 test('a cluster that was off for 100 days comes back by itself, its workers too', async () => {
@@ -77,11 +75,11 @@ test('a cluster that was off for 100 days comes back by itself, its workers too'
   const lastOf = (by: number, id: NodeId) => nodeOf(at(by), id)?.Internal.Certificates?.at(-1)?.Fingerprint;
   const lists = () => [0, 1, 2].map((by) => ids.map((id) => lastOf(by, id)));
   const wanted = old.map(({ certificate }) => listed(certificate).Fingerprint);
-  await expect.poll(lists, PATIENCE).toEqual([wanted, wanted, wanted]);
+  await expect.poll(lists).toEqual([wanted, wanted, wanted]);
   // A manager that starts knows what was agreed before the last entry that it wrote.
   await change(at(0), () => [put('service', serviceObject({ id: 'last', replicas: 0 }))]);
   const hasLast = (node: SwarmNode) => node.manager()?.view().get('service', 'last') !== undefined;
-  await expect.poll(() => all.slice(0, 3).every(hasLast), PATIENCE).toBe(true);
+  await expect.poll(() => all.slice(0, 3).every(hasLast)).toBe(true);
   await Promise.all(all.map((node) => node.stop()));
   for (const [which, own] of old.entries()) {
     const keys = (await readKeyFile(keyFile(names[which]))) ?? expect.unreachable('no keys');
@@ -95,8 +93,8 @@ test('a cluster that was off for 100 days comes back by itself, its workers too'
       const isGood = (node?.Internal.Certificates?.at(-1)?.ValidUntil ?? 0) > wallClock.now();
       return `${node?.Status.State}, ${isGood ? 'with a new certificate' : 'with the old one'}`;
     });
-  await expect.poll(states, PATIENCE).toEqual(ids.map(() => 'ready, with a new certificate'));
-}, 180_000);
+  await expect.poll(states).toEqual(ids.map(() => 'ready, with a new certificate'));
+});
 
 /** What somebody who has a node's disk opens with a manager, and keeps open. */
 async function openAs(which: number, manager: number): Promise<TLSSocket> {
@@ -157,4 +155,4 @@ test('who is removed, or no manager any more, promptly loses its connections wit
     },
   );
   expect(demoted).toEqual(['closed', 'closed']);
-}, 120_000);
+});

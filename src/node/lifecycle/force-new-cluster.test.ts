@@ -9,8 +9,6 @@ import { type Member, readMember, writeMember } from './member-file.ts';
 import type { SwarmNode } from './swarm-node.ts';
 
 const { signal } = new AbortController();
-/** Elections, and a machine that is busy. */
-const PATIENCE = { timeout: 40_000 };
 
 let nodes: TestNodes;
 beforeEach(async () => {
@@ -36,31 +34,31 @@ test('one manager of three goes on alone; its workers come back by themselves, a
   const seen = (id: NodeId) => first.manager()?.view().get('node', id);
   const ids = [second, third, worker].map(idOf);
   const reaches = () => ids.map((id) => seen(id)?.ManagerStatus?.Reachability);
-  await expect.poll(reaches, PATIENCE).toEqual(['reachable', 'reachable', undefined]);
+  await expect.poll(reaches).toEqual(['reachable', 'reachable', undefined]);
   const web = put('service', serviceObject({ id: 'web', replicas: 0 }));
   await change(first, () => [web]);
   await Promise.all([second.stop(), third.stop()]);
-  await expect.poll(() => first.manager()?.leader(), PATIENCE).toBeUndefined();
+  await expect.poll(() => first.manager()?.leader()).toBeUndefined();
 
   const survivor = idOf(first);
   expect(await first.forceNewCluster(initAt(place), signal)).toBe(survivor);
   expect(first.manager()?.leader()).toBe(survivor);
   expect(first.manager()?.view().get('service', 'web')).toBeDefined();
   const states = () => ids.map((id) => seen(id)?.Status.State);
-  await expect.poll(states, PATIENCE).toEqual(['down', 'down', 'ready']);
+  await expect.poll(states).toEqual(['down', 'down', 'ready']);
   expect(reaches()).toEqual([undefined, undefined, undefined]);
   const epoch = first.manager()?.view().cluster()?.Internal.Epoch;
   expect(epoch).toBeGreaterThan(1);
 
   const again = await nodes.open('node2');
-  await expect.poll(() => again.membership(), PATIENCE).toMatchObject({ kind: 'active', role: 'worker' });
-  await expect.poll(states, PATIENCE).toEqual(['ready', 'down', 'ready']);
+  await expect.poll(() => again.membership()).toMatchObject({ kind: 'active', role: 'worker' });
+  await expect.poll(states).toEqual(['ready', 'down', 'ready']);
 
   // It is done once: a restart is like any other.
   await first.stop();
   const restarted = await nodes.open('node1');
   expect(restarted.manager()?.view().cluster()?.Internal.Epoch).toBe(epoch);
-}, 180_000);
+});
 
 test('former managers that found each other again give up their logs as soon as they reach the survivor, also one that is promoted by then', async () => {
   const place = ownPlace();
@@ -70,31 +68,29 @@ test('former managers that found each other again give up their logs as soon as 
   for (const other of others) await joinAs('manager', other, first, place.address);
   const ids = others.map(idOf);
   const reaches = () => ids.map((id) => first.manager()?.view().get('node', id)?.ManagerStatus?.Reachability);
-  await expect.poll(reaches, PATIENCE).toEqual(['reachable', 'reachable']);
+  await expect.poll(reaches).toEqual(['reachable', 'reachable']);
   await Promise.all(others.map((other) => other.stop()));
-  await expect.poll(() => first.manager()?.leader(), PATIENCE).toBeUndefined();
+  await expect.poll(() => first.manager()?.leader()).toBeUndefined();
   await first.forceNewCluster(initAt(place), signal);
   await change(first, (view) => {
     const node = view.get('node', ids[1] ?? '') ?? expect.unreachable('no such node');
     return [put('node', { ...node, Spec: { ...node.Spec, Role: 'manager' } }), service('kept')];
   });
-  await expect.poll(reaches, PATIENCE).toEqual([undefined, 'unknown']);
+  await expect.poll(reaches).toEqual([undefined, 'unknown']);
   await first.stop();
 
   const again = [await nodes.open('node2'), await nodes.open('node3')];
-  await expect
-    .poll(() => again.map((other) => other.manager()?.leader() !== undefined), PATIENCE)
-    .toEqual([true, true]);
+  await expect.poll(() => again.map((other) => other.manager()?.leader() !== undefined)).toEqual([true, true]);
   for (const other of again.slice(1)) await change(other, () => [service('lost')]);
   const survivor = await nodes.open('node1');
   const roles = () => again.map((other) => other.membership()).map((is) => is.kind === 'active' && is.role);
-  await expect.poll(roles, PATIENCE).toEqual(['worker', 'manager']);
+  await expect.poll(roles).toEqual(['worker', 'manager']);
   const services = () =>
     [survivor, again[1]].map((node) => [...(node?.manager()?.view().list('service') ?? [])].map(({ ID }) => ID));
-  await expect.poll(services, PATIENCE).toEqual([['kept'], ['kept']]);
+  await expect.poll(services).toEqual([['kept'], ['kept']]);
   const states = () => ids.map((id) => survivor.manager()?.view().get('node', id)?.Status.State);
-  await expect.poll(states, PATIENCE).toEqual(['ready', 'ready']);
-}, 180_000);
+  await expect.poll(states).toEqual(['ready', 'ready']);
+});
 
 test('a worker whose only manager has moved returns as the node that it is, once it is told where to', async () => {
   const [before, after, foreign] = [ownPlace(), ownPlace(), ownPlace()];
@@ -111,7 +107,7 @@ test('a worker whose only manager has moved returns as the node that it is, once
   await expect(joinAs('worker', worker, first, foreign.address)).rejects.toMatchObject({ code: 'join-unreachable' });
   await joinAs('manager', worker, first, after.address);
   expect(worker.membership()).toMatchObject({ nodeId: id, role: 'worker', remoteManagers: [{ Addr: after.address }] });
-  await expect.poll(() => first.manager()?.view().get('node', id)?.Status.State, PATIENCE).toBe('ready');
+  await expect.poll(() => first.manager()?.view().get('node', id)?.Status.State).toBe('ready');
   expect(first.manager()?.view().count('node')).toBe(2);
 });
 
@@ -132,8 +128,8 @@ test('managers that have all moved find each other once one is told where anothe
   await joinAs('manager', other, one, later[0].address);
   const addresses = () =>
     [one, other].map((node) => one.manager()?.view().get('node', idOf(node))?.ManagerStatus?.Addr);
-  await expect.poll(addresses, PATIENCE).toEqual(later.map(({ address }) => address));
-}, 120_000);
+  await expect.poll(addresses).toEqual(later.map(({ address }) => address));
+});
 
 test('the only manager keeps its log whatever epoch its member file names, and says so when the log is gone', async () => {
   const place = ownPlace();
@@ -143,7 +139,7 @@ test('the only manager keeps its log whatever epoch its member file names, and s
   await first.stop();
   await changeMember('node1', { epoch: 1 });
   const again = await nodes.open('node1');
-  await expect.poll(() => again.manager()?.view().get('node', idOf(again))?.Status.State, PATIENCE).toBe('ready');
+  await expect.poll(() => again.manager()?.view().get('node', idOf(again))?.Status.State).toBe('ready');
   await again.stop();
   const swarm = join(nodes.directory, 'node1', 'swarm');
   expect(await readMember(join(swarm, 'member.json'))).toMatchObject({
@@ -161,7 +157,7 @@ test('a manager that can not write down that it goes on alone stays what it was'
   await first.init(initAt(place), signal);
   await change(first, () => [service('kept')]);
   const inTheWay = join(nodes.directory, 'node1', 'swarm', '.member.json.new');
-  await expect.poll(() => mkdir(inTheWay).then(() => 'made', String), PATIENCE).toBe('made');
+  await expect.poll(() => mkdir(inTheWay).then(() => 'made', String)).toBe('made');
   await expect(first.forceNewCluster(initAt(place), signal)).rejects.toThrow(/directory/);
   await expect(first.init(initAt(place), signal)).rejects.toMatchObject({ code: 'already-in-swarm' });
   await rm(inTheWay, { recursive: true });

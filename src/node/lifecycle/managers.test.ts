@@ -11,8 +11,6 @@ import type { NodeId, NodeRole } from '../../model/index.ts';
 import type { SwarmNode } from './swarm-node.ts';
 
 const { signal } = new AbortController();
-/** Elections, and a machine that is busy. */
-const PATIENCE = { timeout: 30_000 };
 
 let nodes: TestNodes;
 beforeEach(async () => {
@@ -50,7 +48,7 @@ async function threeManagers() {
   await joinAs('manager', third, first, place.address);
   const all = [first, second, third] as const;
   const reachable = () => all.map((node) => statusOf(first, idOf(node))?.Reachability);
-  await expect.poll(reachable, PATIENCE).toEqual(['reachable', 'reachable', 'reachable']);
+  await expect.poll(reachable).toEqual(['reachable', 'reachable', 'reachable']);
   return { first, second, third, place };
 }
 
@@ -58,9 +56,7 @@ test('managers join, take changes, and go on without their leader, which finds t
   const { first, second, third } = await threeManagers();
   expect(second.membership()).toMatchObject({ kind: 'active', role: 'manager' });
   await create(third, 'early');
-  await expect
-    .poll(() => [first, second, third].map((node) => has(node, 'early')), PATIENCE)
-    .toEqual([true, true, true]);
+  await expect.poll(() => [first, second, third].map((node) => has(node, 'early'))).toEqual([true, true, true]);
   const id = idOf(first);
   const { role, term = 0 } = first.manager()?.leadership() ?? {};
   const told = vi.spyOn(nodes.logs.get('node1') ?? expect.unreachable('no log'), 'info');
@@ -68,13 +64,13 @@ test('managers join, take changes, and go on without their leader, which finds t
   // It was still there when the next term began: nobody had to miss it first.
   expect(role).toBe('leader');
   expect(told).toHaveBeenCalledWith({ role: 'follower', term: term + 1 }, 'leadership changed');
-  await expect.poll(() => second.manager()?.leader(), PATIENCE).not.toBe(id);
-  await expect.poll(() => second.manager()?.leader(), PATIENCE).toBeDefined();
+  await expect.poll(() => second.manager()?.leader()).not.toBe(id);
+  await expect.poll(() => second.manager()?.leader()).toBeDefined();
   await create(second, 'late');
   const again = await nodes.open('node1');
-  await expect.poll(() => has(again, 'late'), PATIENCE).toBe(true);
-  await expect.poll(() => statusOf(second, id)?.Reachability, PATIENCE).toBe('reachable');
-}, 120_000);
+  await expect.poll(() => has(again, 'late')).toBe(true);
+  await expect.poll(() => statusOf(second, id)?.Reachability).toBe('reachable');
+});
 
 test('as many older snapshots are kept as the settings say', async () => {
   const node = await nodes.open('node1');
@@ -92,7 +88,7 @@ test('as many older snapshots are kept as the settings say', async () => {
     for (const name of await snapshots()) seen.add(name);
     return seen.size;
   };
-  await expect.poll(writeOn, PATIENCE).toBeGreaterThan(4);
+  await expect.poll(writeOn).toBeGreaterThan(4);
   await node.stop();
   expect(await snapshots()).toHaveLength(3);
 });
@@ -104,7 +100,7 @@ test('who joined as a manager has a say among the others when that is answered',
   const second = await nodes.open('node2');
   await joinAs('manager', second, first, place.address);
   expect(statusOf(second, idOf(second))?.Reachability).toBe('reachable');
-}, 60_000);
+});
 
 test('a worker that is promoted becomes a manager while it runs, and a worker again when it is demoted', async () => {
   const place = ownPlace();
@@ -114,22 +110,22 @@ test('a worker that is promoted becomes a manager while it runs, and a worker ag
   await joinAs('worker', second, first, place.address);
   const id = idOf(second);
   await give(first, id, 'manager');
-  await expect.poll(() => statusOf(first, id)?.Reachability, PATIENCE).toBe('reachable');
-  await expect.poll(() => second.membership(), PATIENCE).toMatchObject({ kind: 'active', role: 'manager' });
+  await expect.poll(() => statusOf(first, id)?.Reachability).toBe('reachable');
+  await expect.poll(() => second.membership()).toMatchObject({ kind: 'active', role: 'manager' });
   await create(second, 'web');
-  await expect.poll(() => has(first, 'web'), PATIENCE).toBe(true);
+  await expect.poll(() => has(first, 'web')).toBe(true);
 
   await give(second, id, 'worker');
-  await expect.poll(() => second.membership(), PATIENCE).toMatchObject({ kind: 'active', role: 'worker' });
+  await expect.poll(() => second.membership()).toMatchObject({ kind: 'active', role: 'worker' });
   expect(second.manager()).toBeUndefined();
   const log = join(nodes.directory, 'node2', 'swarm', 'log');
-  await expect.poll(() => readdir(log), PATIENCE).toEqual([]);
+  await expect.poll(() => readdir(log)).toEqual([]);
   await create(first, 'alone');
-  await expect.poll(() => first.manager()?.view().get('node', id)?.Status.State, PATIENCE).toBe('ready');
+  await expect.poll(() => first.manager()?.view().get('node', id)?.Status.State).toBe('ready');
 
   await give(first, id, 'manager');
-  await expect.poll(() => has(second, 'alone'), PATIENCE).toBe(true);
-}, 120_000);
+  await expect.poll(() => has(second, 'alone')).toBe(true);
+});
 
 test('a manager that was demoted while it was off comes back as a worker, also where its part as a manager can not start', async () => {
   const [place, own] = [ownPlace(), ownPlace()];
@@ -139,18 +135,18 @@ test('a manager that was demoted while it was off comes back as a worker, also w
   await joinAs('manager', second, first, place.address, own);
   await joinAs('manager', third, first, place.address);
   const id = idOf(second);
-  await expect.poll(() => statusOf(first, idOf(third))?.Reachability, PATIENCE).toBe('reachable');
+  await expect.poll(() => statusOf(first, idOf(third))?.Reachability).toBe('reachable');
   await second.stop();
   await give(first, id, 'worker');
-  await expect.poll(() => first.manager()?.view().get('node', id)?.Internal.Role, PATIENCE).toBe('worker');
+  await expect.poll(() => first.manager()?.view().get('node', id)?.Internal.Role).toBe('worker');
   // So it hears nothing of the log, and has to ask.
   const taken = createServer().listen(own.port, own.host);
   onTestFinished(() => void taken.close());
   await once(taken, 'listening');
   const again = await nodes.open('node2');
-  await expect.poll(() => again.membership(), PATIENCE).toMatchObject({ kind: 'active', role: 'worker' });
-  await expect.poll(() => readdir(join(nodes.directory, 'node2', 'swarm', 'log')), PATIENCE).toEqual([]);
-}, 120_000);
+  await expect.poll(() => again.membership()).toMatchObject({ kind: 'active', role: 'worker' });
+  await expect.poll(() => readdir(join(nodes.directory, 'node2', 'swarm', 'log'))).toEqual([]);
+});
 
 test('a manager that leaves is none for the others either, also one that could not start: they go on', async () => {
   const { first, second, third } = await threeManagers();
@@ -166,9 +162,9 @@ test('a manager that leaves is none for the others either, also one that could n
   await first.leave(signal);
   expect(first.membership()).toEqual({ kind: 'inactive' });
   await create(second, 'later');
-  await expect.poll(() => statusOf(second, id), PATIENCE).toBeUndefined();
+  await expect.poll(() => statusOf(second, id)).toBeUndefined();
   expect(second.manager()?.view().get('node', id)?.Spec.Role).toBe('worker');
-}, 120_000);
+});
 
 test('a new root reaches every node, and the tokens name it', async () => {
   const place = ownPlace();
@@ -183,7 +179,7 @@ test('a new root reaches every node, and the tokens name it', async () => {
     preconditions: [],
     changes: [{ kind: 'put', table: 'cluster', object: rotating, newVersion: true }],
   }));
-  await expect.poll(() => cluster().RootRotationInProgress, { timeout: 60_000 }).toBe(false);
+  await expect.poll(() => cluster().RootRotationInProgress).toBe(false);
   const { TLSInfo, Internal } = cluster();
   expect(TLSInfo.TrustRoot).not.toBe(before.TLSInfo.TrustRoot);
   const issuers = [first, second].map(
@@ -194,7 +190,7 @@ test('a new root reaches every node, and the tokens name it', async () => {
   const third = await nodes.open('node3');
   await joinAs('worker', third, first, place.address);
   expect(third.membership()).toMatchObject({ kind: 'active', role: 'worker' });
-}, 120_000);
+});
 
 test('a manager that was off for longer than its certificate lives comes back by itself, and lets others in', async () => {
   const place = ownPlace();
@@ -204,10 +200,10 @@ test('a manager that was off for longer than its certificate lives comes back by
   await before.stop();
   const first = await nodes.open('node1');
   const until = () => first.manager()?.view().get('node', idOf(first))?.Internal.Certificates?.at(-1)?.ValidUntil ?? 0;
-  await expect.poll(until, PATIENCE).toBeGreaterThan(wallClock.now());
+  await expect.poll(until).toBeGreaterThan(wallClock.now());
   const second = await nodes.open('node2');
-  await expect.poll(() => joinAs('worker', second, first, place.address).then(() => 'in', String), PATIENCE).toBe('in');
-}, 120_000);
+  await expect.poll(() => joinAs('worker', second, first, place.address).then(() => 'in', String)).toBe('in');
+});
 
 test('a manager whose clock ran ahead, so that its certificate is from the future, comes back once the clock is set', async () => {
   const { first, third } = await threeManagers();
@@ -215,16 +211,14 @@ test('a manager whose clock ran ahead, so that its certificate is from the futur
   const begins = () => first.manager()?.view().get('node', id)?.Internal.Certificates?.at(-1)?.ValidFrom;
   await third.stop();
   const ahead = await nodes.open('node3', { now: () => wallClock.now() + 80 * 24 * 3_600_000 });
-  await expect
-    .poll(() => ahead.report()?.certificateUntil, PATIENCE)
-    .toBeGreaterThan(wallClock.now() + 120 * 24 * 3_600_000);
+  await expect.poll(() => ahead.report()?.certificateUntil).toBeGreaterThan(wallClock.now() + 120 * 24 * 3_600_000);
   await ahead.stop();
   expect(begins()).toBeGreaterThan(wallClock.now());
   const again = await nodes.open('node3');
   await create(first, 'later');
-  await expect.poll(() => has(again, 'later'), PATIENCE).toBe(true);
-  await expect.poll(begins, PATIENCE).toBeLessThan(wallClock.now());
-}, 120_000);
+  await expect.poll(() => has(again, 'later')).toBe(true);
+  await expect.poll(begins).toBeLessThan(wallClock.now());
+});
 
 test('a manager that finds its port taken runs on with the others, and manages again when it is free', async () => {
   const [place, own] = [ownPlace(), ownPlace()];
@@ -236,17 +230,17 @@ test('a manager that finds its port taken runs on with the others, and manages a
   await joinAs('manager', third, first, place.address);
   const id = idOf(second);
   const state = () => first.manager()?.view().get('node', id)?.Status.State;
-  await expect.poll(() => statusOf(first, id)?.Reachability, PATIENCE).toBe('reachable');
-  await expect.poll(() => statusOf(first, idOf(third))?.Reachability, PATIENCE).toBe('reachable');
+  await expect.poll(() => statusOf(first, id)?.Reachability).toBe('reachable');
+  await expect.poll(() => statusOf(first, idOf(third))?.Reachability).toBe('reachable');
   await second.stop();
   const taken = createServer().listen(own.port, own.host);
   await once(taken, 'listening');
-  await expect.poll(state, PATIENCE).not.toBe('ready');
+  await expect.poll(state).not.toBe('ready');
   const again = await nodes.open('node2');
-  await expect.poll(state, PATIENCE).toBe('ready');
+  await expect.poll(state).toBe('ready');
   expect(again.membership()).toMatchObject({ kind: 'pending', isManager: true });
   taken.close();
-  await expect.poll(() => again.manager()?.leader(), PATIENCE).toBeDefined();
+  await expect.poll(() => again.manager()?.leader()).toBeDefined();
   await create(again, 'web');
 
   // One that manages nothing leaves the others all the same.
@@ -257,7 +251,7 @@ test('a manager that finds its port taken runs on with the others, and manages a
   await leaving.leave(signal);
   expect(statusOf(first, id)).toBeUndefined();
   taken.close();
-}, 120_000);
+});
 
 test('a machine that can not serve others joins as a worker, and not as a manager', async () => {
   const place = ownPlace();
@@ -284,10 +278,10 @@ test('a manager whose log is gone helps nobody to lead who lacks what it had ack
   await expect(behind.manager()?.readBarrier()).rejects.toMatchObject({ code: 'no-leader' });
 
   await nodes.open('node1');
-  await expect.poll(() => forgetful.membership(), PATIENCE).toMatchObject({ kind: 'active', role: 'worker' });
+  await expect.poll(() => forgetful.membership()).toMatchObject({ kind: 'active', role: 'worker' });
   await give(behind, id, 'manager');
-  await expect.poll(() => has(forgetful, 'acknowledged'), PATIENCE).toBe(true);
-}, 120_000);
+  await expect.poll(() => has(forgetful, 'acknowledged')).toBe(true);
+});
 
 test('of two machines that are one node the second is refused, and both are told', async () => {
   const place = ownPlace();
@@ -298,7 +292,7 @@ test('of two machines that are one node the second is refused, and both are told
   for (const file of ['member.json', 'node.key'])
     await cp(join(nodes.directory, 'node2', 'swarm', file), join(nodes.directory, 'copy', 'swarm', file));
   const copy = await nodes.open('copy');
-  await expect.poll(() => copy.report()?.sessionProblem, PATIENCE).toContain('one of them is a copy');
-  await expect.poll(() => JSON.stringify(errors.mock.calls), PATIENCE).toContain('one of them is a copy');
+  await expect.poll(() => copy.report()?.sessionProblem).toContain('one of them is a copy');
+  await expect.poll(() => JSON.stringify(errors.mock.calls)).toContain('one of them is a copy');
   expect(worker.report()?.sessionProblem).toBeUndefined();
 });

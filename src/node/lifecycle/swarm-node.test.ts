@@ -123,7 +123,7 @@ test('a swarm whose port is taken does not begin, and says so; one that there is
   const second = await open();
   expect(second.membership()).toMatchObject({ kind: 'error', error: expect.stringContaining('starts by itself') });
   taken.close();
-  await expect.poll(() => second.membership().kind, { timeout: 10_000 }).toBe('active');
+  await expect.poll(() => second.membership().kind).toBe('active');
   await second.leave(signal);
 });
 

@@ -72,13 +72,13 @@ test('a worker knows its managers, is one again after a restart, also without th
   const again = await open('node2');
   expect(again.membership()).toEqual({ kind: 'pending', nodeId: id, nodeAddr: '127.0.0.1', isManager: false });
   const managerAgain = await open('node1');
-  await expect.poll(() => again.membership(), { timeout: 20_000 }).toMatchObject(isWorker);
+  await expect.poll(() => again.membership()).toMatchObject(isWorker);
   await expect.poll(() => stateOf(managerAgain, id)).toBe('ready');
 
   await again.leave(signal);
   expect(again.membership()).toEqual({ kind: 'inactive' });
   expect(await readdir(join(directory, 'node2'))).toEqual([]);
-}, 30_000);
+});
 
 test('what a manager has and no registry runs on its workers; all else of its images they do not get', async () => {
   const { manager, id } = await cluster();
@@ -100,14 +100,14 @@ test('what a manager has and no registry runs on its workers; all else of its im
         .tasksOfService(service as ServiceId) ?? []),
     ]);
   await expect
-    .poll(() => tasks().map(({ Status: { State, Err } }) => [State, Err]), { timeout: 20_000 })
+    .poll(() => tasks().map(({ Status: { State, Err } }) => [State, Err]))
     .toEqual([
       ['running', undefined],
       ['rejected', expect.stringContaining('No such image: pulled:1')],
       ['rejected', expect.stringContaining('No such image: nowhere:1')],
     ]);
   expect(lacks?.containers().map(({ create }) => create.Image)).toEqual(['made-here:1']);
-}, 30_000);
+});
 
 test('a join that is refused leaves nothing', async () => {
   const { manager, joining } = await cluster();
