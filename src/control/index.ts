@@ -7,7 +7,6 @@
  * - `act` is called again only when the outcome of all it returned is known.
  */
 
-export { type Owned, OwnerWatch, owned } from '../../test/support/control/owner-watch.ts';
 export {
   attachedTo,
   blockOver,

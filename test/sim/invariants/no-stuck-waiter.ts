@@ -1,4 +1,4 @@
-import { owned, WAITING_MESSAGE } from '../../../src/control/index.ts';
+import { WAITING_MESSAGE } from '../../../src/control/index.ts';
 import {
   ADDRESS_REST_MS,
   isTerminal,
@@ -10,6 +10,7 @@ import {
   type TaskId,
 } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
+import { owned } from '../../support/control/owner-watch.ts';
 import { type Micros, ms } from '../virtual/index.ts';
 import type { World } from '../world/world.ts';
 import type { Invariant } from './invariant.ts';

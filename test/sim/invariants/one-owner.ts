@@ -1,6 +1,6 @@
-import { OwnerWatch } from '../../../src/control/index.ts';
 import { isTerminal, type Task, usesIngress } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
+import { OwnerWatch } from '../../support/control/owner-watch.ts';
 import type { World } from '../world/world.ts';
 import type { Invariant } from './invariant.ts';
 import { placeText } from './slots.ts';
