@@ -99,7 +99,7 @@ const fields: { readonly [K in keyof Configuration]: Field } = {
   registryMirrors: texts('addresses such as "https://mirror.example"'),
   preferLocalImages: flag(),
   sharedImages: optionalPath(),
-  bootMark: optionalPath(),
+  bootIdFile: optionalPath(),
   labels: texts('labels such as "zone=a"'),
   publishAddresses: {
     default: [],

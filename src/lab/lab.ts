@@ -180,10 +180,10 @@ export function requireNoBuilder({ name, builder }: Lab): void {
 
 /** Notes that the power of a host was cut: its next daemon finds a machine that was restarted. */
 async function markOff(lab: Lab, host: Host): Promise<void> {
-  const { directory, bootMark, off } = pathsOf(lab, host);
+  const { directory, bootIdFile, off } = pathsOf(lab, host);
   await mkdir(directory, { recursive: true, mode: 0o755 });
   await writeFile(off, '');
-  await writeFile(bootMark, `${randomUUID()}\n`);
+  await writeFile(bootIdFile, `${randomUUID()}\n`);
 }
 
 function isOff(lab: Lab, host: Host): boolean {

@@ -24,7 +24,7 @@ export interface NodeConfig {
   /** Directory of images that daemons of this machine share; empty: this one has its own, below the state directory. */
   readonly sharedImages: string;
   /** File whose new content says that this host, which shares its kernel with others, has started anew; empty: only the kernel says so. */
-  readonly bootMark: string;
+  readonly bootIdFile: string;
   readonly labels: readonly string[];
   /** Addresses or subnets of this machine at which services publish ports, besides loopback; none: all. */
   readonly publishAddresses: readonly string[];

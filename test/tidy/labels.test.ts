@@ -2,8 +2,8 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { clusterLabels, type LabelRule, serviceLabels } from '../../src/model/index.ts';
 
-test('docs/labels.md has each label of ours as it is registered', () => {
-  const page = readFileSync(new URL('../../docs/labels.md', import.meta.url), 'utf8');
+test('docs/reference/labels.md has each label of ours as it is registered', () => {
+  const page = readFileSync(new URL('../../docs/reference/labels.md', import.meta.url), 'utf8');
   const rows = page.split('\n').filter((line) => line.startsWith('| `ruche.'));
   const rules: ReadonlyArray<readonly [string, LabelRule]> = Object.entries({
     ...serviceLabels,

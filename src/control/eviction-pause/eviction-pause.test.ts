@@ -38,7 +38,7 @@ test('of more than a third that vanish together nothing is replaced for half a m
 
 test.each([0, 5, 120])('the settings of the swarm say for how long: %i s', (seconds) => {
   const world = new World();
-  world.changeSettings({ Labels: { 'ruche.brake.hold': `${seconds}s` } });
+  world.changeSettings({ Labels: { 'ruche.eviction.pause': `${seconds}s` } });
   const { lost, lose } = vanishing(9, 4, world);
   for (const id of lost) lose(id);
   world.run(Math.max(0, seconds - 1));
@@ -48,7 +48,7 @@ test.each([0, 5, 120])('the settings of the swarm say for how long: %i s', (seco
 });
 
 test.each([
-  [{ 'ruche.brake.hold': 'a while' }, 'ruche.brake.hold'],
+  [{ 'ruche.eviction.pause': 'a while' }, 'ruche.eviction.pause'],
   [{ 'ruche.break.hold': '5s' }, 'ruche.break.hold'],
 ])('settings with the labels %j are refused', (Labels, named) => {
   expect(() => acceptSwarmSpec({ Name: 'default', Labels })).toThrow(named);

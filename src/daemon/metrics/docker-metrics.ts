@@ -30,7 +30,7 @@ function managerMetrics({ member, measures }: Facts): Metric[] {
     gauge('swarm_manager_secrets_total', 'Secrets', objects.get('secret')),
     gauge('swarm_manager_configs_total', 'Configs', objects.get('config')),
     durations('swarm_raft_transaction_latency_seconds', 'As ruche_commit_seconds', measures.commits),
-    durations('swarm_dispatcher_scheduling_delay_seconds', 'As ruche_starting_seconds', measures.starting),
+    durations('swarm_dispatcher_scheduling_delay_seconds', 'As ruche_task_startup_seconds', measures.starting),
   ];
 }
 

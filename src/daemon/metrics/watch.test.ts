@@ -67,7 +67,7 @@ test('a leader tells how far the others are, and a manager that lost the majorit
   expect(await valuesOf(follower, 'ruche_raft_has_leader')).toEqual(['ruche_raft_has_leader 1']);
   expect(await valuesOf(follower, 'swarm_manager_leader')).toEqual(['swarm_manager_leader 0']);
 
-  const page = await readFile('docs/metrics.md', 'utf8');
+  const page = await readFile('docs/reference/metrics.md', 'utf8');
   const told = [...(await get(leader, '/metrics')).text.matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name);
   expect(told.filter((name) => !page.includes(`\`${name}`))).toEqual([]);
 

@@ -39,7 +39,7 @@ export interface EmbeddedEngineOptions {
   /** Name of the control group that holds all containers; engines on one machine need different ones. */
   readonly cgroupParent?: string;
   /** Of a host that shares its kernel with others; see `readBoot`. */
-  readonly bootMark?: string;
+  readonly bootIdFile?: string;
 }
 
 /** How many containers this machine starts best at once. */
@@ -57,7 +57,7 @@ export async function makeContext(options: EmbeddedEngineOptions): Promise<Engin
   };
   await mkdir(stateDirectory, { recursive: true, mode: 0o700 });
   await mkdir(runDirectory, { recursive: true, mode: 0o700 });
-  const host = await readHostFacts(runDirectory, options.bootMark);
+  const host = await readHostFacts(runDirectory, options.bootIdFile);
   const cgroups = new Cgroups({
     version: host.cgroupVersion,
     mounts: host.cgroupMounts,

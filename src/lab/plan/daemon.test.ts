@@ -18,7 +18,7 @@ test('a daemon has its own directories and offer, the images of all, and what ho
     socket: '/var/lib/ruche-lab/3/node2/ruche.sock',
     stateDirectory: '/var/lib/ruche-lab/3/node2/state',
     runDirectory: '/var/lib/ruche-lab/3/node2/run',
-    bootMark: '/var/lib/ruche-lab/3/node2/boot',
+    bootIdFile: '/var/lib/ruche-lab/3/node2/boot',
     sharedImages: '/var/lib/ruche-lab/3/_images',
     offerCpus: 2,
     offerMemoryBytes: 1024,

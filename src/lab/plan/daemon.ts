@@ -12,12 +12,12 @@ export function hostCommand(lab: Lab, host: Host, command: readonly string[]): r
 
 /** What a host's daemon is told in its configuration file; `common`: what all daemons of this machine are told. */
 export function hostConfiguration(lab: Lab, host: Host, common: Readonly<Record<string, unknown>>): string {
-  const { socket, state, run, bootMark } = pathsOf(lab, host);
+  const { socket, state, run, bootIdFile } = pathsOf(lab, host);
   const own = {
     socket,
     stateDirectory: state,
     runDirectory: run,
-    bootMark,
+    bootIdFile,
     sharedImages: imagesOf(lab),
     offerCpus: lab.cpus,
     offerMemoryBytes: lab.memoryBytes,

@@ -53,7 +53,7 @@ export interface HostPaths {
   readonly run: string;
   readonly log: string;
   /** New with each cut of its power. */
-  readonly bootMark: string;
+  readonly bootIdFile: string;
   /** There from then on until it has started again. */
   readonly off: string;
 }
@@ -67,7 +67,7 @@ export function pathsOf(lab: Numbered, { name }: Pick<Host, 'name'>): HostPaths 
     state: `${directory}/state`,
     run: `${directory}/run`,
     log: `${directory}/daemon.log`,
-    bootMark: `${directory}/boot`,
+    bootIdFile: `${directory}/boot`,
     off: `${directory}/off`,
   };
 }

@@ -57,7 +57,7 @@ export const defaultSwarmSpec: SwarmSpec = {
 
 /** Settings of the cluster that Swarm does not have, as labels of its spec. */
 export const clusterLabels = {
-  'ruche.brake.hold': {
+  'ruche.eviction.pause': {
     type: 'duration',
     default: '30s',
     meaning:
@@ -72,6 +72,6 @@ export function checkClusterLabels(spec: SwarmSpec): void {
 
 /** How long re-scheduling is held when many nodes vanish together, ms; 0 is not at all. */
 export function brakeHoldMs(spec: SwarmSpec): number {
-  const label = 'ruche.brake.hold';
+  const label = 'ruche.eviction.pause';
   return msOf(parseDuration(spec.Labels?.[label] ?? clusterLabels[label].default) ?? 0);
 }

@@ -13,7 +13,7 @@ export interface LabelRule {
   readonly isAboveZero?: true;
   /** What holds when the label is absent. */
   readonly default: string;
-  /** One line for the reference page, docs/labels.md. */
+  /** One line for the reference page, docs/reference/labels.md. */
   readonly meaning: string;
 }
 

@@ -26,7 +26,7 @@ export async function agentBasics(
     clock,
     random,
     log,
-    bootId: (await readBoot(configuration.bootMark)).id,
+    bootId: (await readBoot(configuration.bootIdFile)).id,
     engine: node.engine,
     state: fileStateStorage(directory.agentFile),
     files: await TmpfsFiles.open(join(runDirectory, `${ownerOf(stateDirectory)}-secrets`)),

@@ -34,7 +34,7 @@ test('a daemon tells whether it is ready, and what its swarm runs, by our names 
     'swarm_manager_tasks_total{state="running"} 2',
     'swarm_node_manager 1',
     'engine_daemon_container_states_containers{state="running"} 2',
-    'ruche_starting_seconds_count 2',
+    'ruche_task_startup_seconds_count 2',
     'ruche_raft_leader 1',
   ];
   for (const line of lines) expect(text).toContain(`\n${line}\n`);

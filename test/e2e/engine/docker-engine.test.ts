@@ -99,7 +99,7 @@ describe('a Docker Engine, also one that fails', requiresDockerd, () => {
       'USER nobody',
     ];
     await succeed(process.execPath, ['dist/ruche.mjs', ...pack, '--socket', dockerd.socket]);
-    const script = 'read -r title < /docs/lab.md; echo "$title"; : > /tmp/a && : > /b';
+    const script = 'read -r title < /docs/architecture.md; echo "$title"; : > /tmp/a && : > /b';
     const { stdout, stderr } = await run('docker', ['run', '--rm', '--network=none', 'docs', 'sh', '-c', script], {
       env: { DOCKER_HOST: `unix://${dockerd.socket}` },
     });

@@ -85,7 +85,7 @@ function machineArchitecture(): 'amd64' | 'arm64' {
 }
 
 /** Reads the machine; refuses with the way out when something that containers need is missing. */
-export async function readHostFacts(runDirectory: string, bootMark?: string): Promise<HostFacts> {
+export async function readHostFacts(runDirectory: string, bootIdFile?: string): Promise<HostFacts> {
   if (process.getuid?.() !== 0) throw embeddedError('engine-needs-root');
   const [runcPath, conmonPath, initPath] = await Promise.all([
     requireTool('runc', 'runc'),
@@ -97,7 +97,7 @@ export async function readHostFacts(runDirectory: string, bootMark?: string): Pr
       readFile('/proc/self/status', 'utf8'),
       readFile('/proc/self/limits', 'utf8'),
       readFile('/proc/self/mountinfo', 'utf8'),
-      readBoot(bootMark),
+      readBoot(bootIdFile),
       readFile('/proc/self/oom_score_adj', 'utf8'),
       readFile('/proc/sys/fs/nr_open', 'utf8'),
       runCommand(runcPath, ['--version']),

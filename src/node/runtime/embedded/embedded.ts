@@ -55,7 +55,7 @@ export async function openEmbedded(context: EngineContext): Promise<NodeEngine> 
     labels: configuration.labels,
     apiSocket: resolvePath(configuration.socket),
     cgroupParent: ownerOf(stateDirectory),
-    bootMark: configuration.bootMark,
+    bootIdFile: configuration.bootIdFile,
   });
   opened.engine = engine;
   await images.collectGarbage();
